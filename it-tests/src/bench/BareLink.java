@@ -1,5 +1,5 @@
 import com.google.common.base.Ticker;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
@@ -78,7 +78,7 @@ final class BareLink {
   /** Returns the nanoseconds that this thread has taken for each size of batch. */
   private static long[] exchange(TlsStream link, boolean asks) throws IOException {
     link.widen(BYTES);
-    var input = new ConnectionInput(link, ByteBuffer.allocate(BYTES));
+    var input = new ConnectionInputBuffer(link, ByteBuffer.allocate(BYTES));
     ByteBuffer out = ByteBuffer.allocate(BYTES);
     long[] spent = new long[BATCHES.length];
     for (int i = 0; i < BATCHES.length; i++) {

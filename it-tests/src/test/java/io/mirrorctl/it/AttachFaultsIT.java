@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.io.RandomAccessFile;
@@ -37,8 +37,8 @@ class AttachFaultsIT {
 
   @BeforeAll
   static void start() throws IOException {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("losetup", "mkfs.ext4");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4");
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
     array =
         ServedArray.start(

@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -33,8 +33,8 @@ class AttachIT {
 
   @BeforeAll
   static void checkTheHost() {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("losetup", "mkfs.ext4");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4");
   }
 
   @BeforeEach
@@ -62,7 +62,8 @@ class AttachIT {
   void writesFailOverToAnotherNodeWhenTheirNodeIsKilled() throws Exception {
     List<Path> disks =
         TestArrayCreator.create(directory, 96 << 20, 2, BitmapKind.CLUSTERED, 256 << 10);
-    try (SharedNodes nodes = SharedNodes.start(directory, disks, Duration.ofSeconds(9), 2)) {
+    try (SharedArrayNodes nodes =
+        SharedArrayNodes.start(directory, disks, Duration.ofSeconds(9), 2)) {
       mirrorctl("attach", "m", "--nbd", nbd(nodes.node(0)), "--nbd", nbd(nodes.node(1))).run();
       Tool.of("mkfs.ext4", "-q", device("m")).run();
       Tool.Output again =
@@ -89,9 +90,9 @@ class AttachIT {
   @Tag("slow")
   @Test
   void xfsSurvivesARestartOfTheOnlyNode() throws Exception {
-    HostNeeds.require(
+    HostPrerequisites.require(
         Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "a kernel with XFS");
-    HostNeeds.requirePrograms("mkfs.xfs");
+    HostPrerequisites.requirePrograms("mkfs.xfs");
     List<Path> disks =
         TestArrayCreator.create(directory, 320 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     try (ServedArray array = ServedArray.start(directory, disks)) {
@@ -123,7 +124,7 @@ class AttachIT {
     long before = size(array);
     disks.forEach(disk -> Tool.of("truncate", "--size=" + bytes, disk).run());
     mirrorctl("grow", array, "--size", "max", "--socket", by.ready().socket()).run();
-    Awaitility.await("the size").atMost(GiveUp.AFTER).until(() -> size(array) > before);
+    Awaitility.await("the size").atMost(TestTimeout.AFTER).until(() -> size(array) > before);
     long last = size(array) - 4096;
     Tool.of("dd", "if=" + device(array), "of=/dev/null", "bs=4096", "skip=" + last / 4096).run();
   }
@@ -157,7 +158,7 @@ class AttachIT {
   private static void await(
       String what, CompletableFuture<?> writer, AtomicInteger written, int number) {
     Awaitility.await(what)
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> writer.isDone() || written.get() >= number);
     assertThat(writer).isNotDone();
   }

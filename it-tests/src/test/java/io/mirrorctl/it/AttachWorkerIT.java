@@ -4,10 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.attach.worker.Worker;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Manual;
-import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
@@ -45,8 +45,8 @@ class AttachWorkerIT {
 
   @BeforeAll
   static void startNode() throws IOException {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("losetup", "mkfs.ext4", "e2fsck");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4", "e2fsck");
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
     array =
         ServedArray.start(
@@ -98,7 +98,9 @@ class AttachWorkerIT {
     command.set(classPath, command.get(classPath) + ":" + entry);
     command.addAll(1, Worker.JAVA_OPTIONS);
     installScript(
-        "exec " + command.stream().map(ShellWord::of).collect(Collectors.joining(" ")) + " \"$@\"");
+        "exec "
+            + command.stream().map(ShellQuoter::of).collect(Collectors.joining(" "))
+            + " \"$@\"");
   }
 
   private static void installScript(String script) throws IOException {
@@ -120,7 +122,8 @@ class AttachWorkerIT {
   }
 
   /**
-   * Runs the reload command from the manual, with a stub systemctl that only executes the unit's ExecReload line.
+   * Runs the reload command from the manual, with a stub systemctl that only executes the unit's
+   * ExecReload line.
    */
   private void reload() {
     String systemctl =
@@ -216,7 +219,7 @@ class AttachWorkerIT {
         Tool.of(mirrorctl("detach", "v", "--force")).run();
 
         assertThat(flush)
-            .failsWithin(GiveUp.AFTER)
+            .failsWithin(TestTimeout.AFTER)
             .withThrowableThat()
             .withMessageContaining("Input/output error");
         assertThat(orphan.isAlive()).isTrue();
@@ -279,7 +282,7 @@ class AttachWorkerIT {
 
       Tool.of(mirrorctl("detach", "v", "--force")).run();
 
-      assertThat(list).contains("waits: the worker process does not start");
+      assertThat(list).contains("waits: the worker process failed to start");
       assertThat(waited).isTrue();
       assertThatThrownBy(() -> Await.joined(flush)).hasMessageContaining("Input/output error");
     }

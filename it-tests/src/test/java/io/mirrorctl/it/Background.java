@@ -1,7 +1,7 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
@@ -16,7 +16,7 @@ import java.util.concurrent.TimeUnit;
  */
 public final class Background implements AutoCloseable {
   /** A timeout that only a hung program exceeds, however busy the machine is. */
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   private final List<String> command;
   private final Path log;
@@ -29,8 +29,8 @@ public final class Background implements AutoCloseable {
   }
 
   /**
-   * Starts a program. A program that is not installed is reported as {@linkplain HostNeeds#unmet an
-   * unmet host requirement}.
+   * Starts a program. A program that is not installed is reported as {@linkplain
+   * HostPrerequisites#unmet an unmet host requirement}.
    *
    * @param log the file to which the program's output is appended; the program's state is stored
    *     next to this file
@@ -47,7 +47,7 @@ public final class Background implements AutoCloseable {
       process.getOutputStream().close();
       return new Background(command, log, process);
     } catch (IOException e) {
-      throw HostNeeds.unmet("cannot start %s: %s".formatted(command, e.getMessage()));
+      throw HostPrerequisites.unmet("cannot start %s: %s".formatted(command, e.getMessage()));
     }
   }
 

@@ -1,7 +1,7 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.File;
 import java.io.IOException;
 import java.net.URI;
@@ -60,7 +60,7 @@ final class Browser implements AutoCloseable {
             .map(Path::toString)
             .findFirst()
             .orElseThrow(() ->
-                HostNeeds.unmet(
+                HostPrerequisites.unmet(
                     "there is no browser; on Debian it is in the package chromium-headless-shell"));
     Background process =
         Background.start(
@@ -151,7 +151,7 @@ final class Browser implements AutoCloseable {
             .join();
     while (true) {
       JsonNode answer =
-          Optional.ofNullable(answers.poll(GiveUp.SECONDS, TimeUnit.SECONDS))
+          Optional.ofNullable(answers.poll(TestTimeout.SECONDS, TimeUnit.SECONDS))
               .orElseThrow(() -> new AssertionError("no answer to " + method));
       if (answer.path("id").asInt(0) == id) {
         return answer;

@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ObjectArrays;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -73,7 +73,7 @@ final class ChecksumArrays {
   }
 
   static ArrayDetail awaitCovered(NodeProcess node) throws IOException, InterruptedException {
-    OptionalLong limit = OptionalLong.of(GiveUp.AFTER.toMillis());
+    OptionalLong limit = OptionalLong.of(TestTimeout.AFTER.toMillis());
     return ClusterNodes.ask(
         node, new NodeRequest.Wait("m", NodeRequest.Wait.Until.CHECKSUMS, limit));
   }

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
@@ -60,9 +60,15 @@ class ClientsIT {
   }
 
   private static Tool.Output nbdsh(String... lines) {
-    HostNeeds.requirePythonModule("nbd");
+    HostPrerequisites.requirePythonModule("nbd");
     return Tool.of(
-            HostNeeds.PYTHON, "-m", "nbd", "--uri", array.uri(), "-c", String.join("\n", lines))
+            HostPrerequisites.PYTHON,
+            "-m",
+            "nbd",
+            "--uri",
+            array.uri(),
+            "-c",
+            String.join("\n", lines))
         .run();
   }
 

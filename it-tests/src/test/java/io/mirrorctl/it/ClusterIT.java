@@ -61,8 +61,8 @@ class ClusterIT {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     NodeProcess third = node("n3");
-    try (NumberedWriter killed = NumberedWriter.start(connect(second), 0);
-        NumberedWriter goesOn = NumberedWriter.start(connect(third), PART)) {
+    try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
+        SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(third), PART)) {
       soon("both write", () -> killed.count() > ENOUGH && goesOn.count() > ENOUGH);
 
       nodes.kill(second);
@@ -88,15 +88,15 @@ class ClusterIT {
       throws IOException, InterruptedException {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (NumberedWriter asleep = NumberedWriter.start(connect(second), 0)) {
+    try (SequenceNumberWriter asleep = SequenceNumberWriter.start(connect(second), 0)) {
       soon("it writes", () -> asleep.count() > ENOUGH);
 
       second.pause();
       soon("takeover", () -> slots(first).equals(List.of("n1 active")));
       try (NbdDevice writer = connect(first)) {
         asleep.check(writer);
-        for (int block = 0; block < NumberedWriter.BLOCKS; block++) {
-          NumberedWriter.write(writer, 0, block, NEWER + block);
+        for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
+          SequenceNumberWriter.write(writer, 0, block, NEWER + block);
         }
       }
       second.resume();
@@ -107,8 +107,9 @@ class ClusterIT {
     awaitExport(second);
     for (NodeProcess node : List.of(first, second)) {
       try (NbdDevice reader = connect(node)) {
-        for (int block = 0; block < NumberedWriter.BLOCKS; block++) {
-          assertThat(NumberedWriter.read(reader, 0, block).getLong()).isEqualTo(NEWER + block);
+        for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
+          assertThat(SequenceNumberWriter.read(reader, 0, block).getLong())
+              .isEqualTo(NEWER + block);
         }
       }
     }

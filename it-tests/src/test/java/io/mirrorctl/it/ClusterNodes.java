@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
@@ -26,7 +26,7 @@ import org.awaitility.Awaitility;
  * to the disks. The first node also runs ZooKeeper.
  */
 final class ClusterNodes implements AutoCloseable {
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   private final Path directory;
   private final Duration session;
@@ -138,7 +138,7 @@ final class ClusterNodes implements AutoCloseable {
 
   private static void await(NodeProcess node, String array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
-    OptionalLong limit = OptionalLong.of(GiveUp.AFTER.toMillis());
+    OptionalLong limit = OptionalLong.of(TestTimeout.AFTER.toMillis());
     ask(node, new NodeRequest.Wait(array, until, limit));
   }
 

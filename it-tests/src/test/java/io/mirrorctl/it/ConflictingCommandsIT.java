@@ -4,7 +4,7 @@ import static io.mirrorctl.it.ClusterNodes.detail;
 import static io.mirrorctl.it.MemberFiles.mirrorctl;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -171,7 +171,7 @@ class ConflictingCommandsIT {
           });
     }
     for (int i = 0; i < requests.length; i++) {
-      String answer = answers.get(i).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+      String answer = answers.get(i).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
       story.add("n%d %s: %s".formatted(i + 1, requests[i], answer));
       assertThat(answer)
           .as("the answer to %s", requests[i])
@@ -182,7 +182,7 @@ class ConflictingCommandsIT {
 
   private static String give(Operator operator, NodeRequest<?> request, CyclicBarrier barrier) {
     try {
-      barrier.await(GiveUp.SECONDS, TimeUnit.SECONDS);
+      barrier.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
       var _ = new NodeClient(operator.node().ready().socket()).ask(request);
       return "done";
     } catch (IOException e) {
@@ -286,7 +286,7 @@ class ConflictingCommandsIT {
       var _ =
           operator.ask(
               new NodeRequest.Wait(
-                  "m", NodeRequest.Wait.Until.IDLE, OptionalLong.of(GiveUp.AFTER.toMillis())));
+                  "m", NodeRequest.Wait.Until.IDLE, OptionalLong.of(TestTimeout.AFTER.toMillis())));
     }
     List<Object> equal = new ArrayList<>(List.of("compare"));
     for (ArrayDetail.Member member : detail(operators.getFirst().node()).members()) {

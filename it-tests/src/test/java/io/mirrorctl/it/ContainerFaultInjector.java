@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.cli.soak.ArrayNodes.Incarnation;
+import io.mirrorctl.cli.soak.SoakNodeConnections.Incarnation;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;

@@ -4,7 +4,7 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.base.Suppliers;
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -14,8 +14,8 @@ import org.testcontainers.DockerClientFactory;
 
 /**
  * The container images for the tests. They are built once from the jar under test, with the
- * commands that users run. A missing Docker Engine is reported as {@linkplain HostNeeds#unmet an
- * unmet host requirement}.
+ * commands that users run. A missing Docker Engine is reported as {@linkplain
+ * HostPrerequisites#unmet an unmet host requirement}.
  */
 final class ContainerImages {
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
@@ -33,7 +33,7 @@ final class ContainerImages {
 
   private static ImmutableMap<String, String> buildAll() {
     if (!DockerClientFactory.instance().isDockerAvailable()) {
-      throw HostNeeds.unmet("no Docker Engine answers; .ci/docker mvn verify starts one");
+      throw HostPrerequisites.unmet("no Docker Engine answers; .ci/docker mvn verify starts one");
     }
     String base = requireNonNullElse(System.getenv("MIRRORCTL_BASE_IMAGE"), "");
     build(CHECKOUT, Path.of("packaging/container/Dockerfile"), NODE, base);

@@ -4,7 +4,7 @@ import com.github.dockerjava.api.model.AccessMode;
 import com.github.dockerjava.api.model.Bind;
 import com.github.dockerjava.api.model.Volume;
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.cli.soak.ArrayNodes;
+import io.mirrorctl.cli.soak.SoakNodeConnections;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.ComposeFile.Service;
 import java.io.IOException;
@@ -24,7 +24,7 @@ import org.testcontainers.lifecycle.Startables;
  * The services of a compose file, running as containers: nodes ({@code n1} and so on) that share
  * the array {@code vol}, ZooKeeper servers ({@code zk1} and so on), and optionally disk servers.
  */
-final class ContainerNodes extends ArrayNodes {
+final class ContainerNodes extends SoakNodeConnections {
   static final String ARRAY = "vol";
 
   private final Path directory;

@@ -2,9 +2,9 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.cli.soak.BlockLedger;
-import io.mirrorctl.cli.soak.LedgerClient;
-import io.mirrorctl.cli.soak.LedgerReader;
+import io.mirrorctl.cli.soak.BlockWriteLedger;
+import io.mirrorctl.cli.soak.LedgerVerifyingReader;
+import io.mirrorctl.cli.soak.LedgerWriteClient;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.ContainerFaultInjector.Fault;
 import java.io.IOException;
@@ -29,7 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ContainersIT {
   private static final Duration SESSION = Duration.ofSeconds(5);
   private static final int BLOCKS = 1024;
-  private static final long FIO_START = 3L * BLOCKS * BlockLedger.BLOCK;
+  private static final long FIO_START = 3L * BLOCKS * BlockWriteLedger.BLOCK;
   private static final Path EXAMPLE = Path.of("../packaging/container/compose.yaml");
   private static final Path SERVERS = Path.of("src/test/resources/container/disks.yaml");
   private static final Path HOSTS = Path.of("src/test/resources/container/hosts.yaml");
@@ -100,7 +100,7 @@ class ContainersIT {
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, SESSION)) {
       try {
         nodes.awaitAll();
-        List<LedgerClient> clients = strike(nodes, blows, length, random);
+        List<LedgerWriteClient> clients = strike(nodes, blows, length, random);
         assertAllIsThere(nodes, clients);
         assertThat(nodes.logs()).doesNotContain("Linux AIO");
         stopCleanly(nodes);
@@ -130,31 +130,31 @@ class ContainersIT {
     Tool.of(command).run();
   }
 
-  private static List<LedgerClient> strike(
+  private static List<LedgerWriteClient> strike(
       ContainerNodes nodes, List<Fault> blows, Duration length, SplittableGenerator random)
       throws IOException, InterruptedException {
-    List<LedgerClient> clients = new ArrayList<>();
+    List<LedgerWriteClient> clients = new ArrayList<>();
     for (int i = 0; i < nodes.count(); i++) {
-      var ledger = new BlockLedger(i, nodes.count(), BLOCKS);
-      clients.add(new LedgerClient(nodes, "ledger" + i, ledger, random.split()));
+      var ledger = new BlockWriteLedger(i, nodes.count(), BLOCKS);
+      clients.add(new LedgerWriteClient(nodes, "ledger" + i, ledger, random.split()));
     }
-    var reader = new LedgerReader(nodes, clients, random.split());
+    var reader = new LedgerVerifyingReader(nodes, clients, random.split());
     var trouble = new ContainerFaultInjector(nodes, SESSION, random.split());
     try {
       long end = System.nanoTime() + length.toNanos();
       for (int i = 0; i < blows.size() || System.nanoTime() < end; i++) {
         trouble.inject(blows.get(i < blows.size() ? i : random.nextInt(blows.size())));
         writeAndVerifyWithFio(nodes, random);
-        clients.forEach(LedgerClient::rethrowFailure);
+        clients.forEach(LedgerWriteClient::rethrowFailure);
         reader.rethrowFailure();
       }
-      for (LedgerClient client : clients) {
+      for (LedgerWriteClient client : clients) {
         client.stop();
       }
       reader.stop();
       return clients;
     } finally {
-      for (LedgerClient client : clients) {
+      for (LedgerWriteClient client : clients) {
         client.close();
       }
     }
@@ -201,10 +201,10 @@ class ContainersIT {
     return output.status() == 0;
   }
 
-  private static void assertAllIsThere(ContainerNodes nodes, List<LedgerClient> clients)
+  private static void assertAllIsThere(ContainerNodes nodes, List<LedgerWriteClient> clients)
       throws InterruptedException {
     nodes.await("the disks are in sync", () -> isInSync(nodes, 0));
-    for (LedgerClient client : clients) {
+    for (LedgerWriteClient client : clients) {
       System.out.printf("ContainersIT: %s%n", client.account());
       for (int node = 0; node < nodes.count(); node++) {
         int asked = node;
@@ -225,7 +225,7 @@ class ContainersIT {
     }
   }
 
-  private static boolean isRead(LedgerClient client, int node) {
+  private static boolean isRead(LedgerWriteClient client, int node) {
     try {
       client.check(node);
       return true;

@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.array.LazyDisk;
+import io.mirrorctl.core.array.FlushDroppingDisk;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -58,7 +58,8 @@ class CrashIT {
     TestArrayCreator.create(disks, BitmapKind.INTERNAL, 65536);
     Path socket = directory.resolve("members.sock");
     try (var members =
-        CrashMembers.losingPower(socket, disks, disk -> new LazyDisk(disk, false, _ -> false))) {
+        CrashMembers.losingPower(
+            socket, disks, disk -> new FlushDroppingDisk(disk, false, _ -> false))) {
       var crashes = new CrashRounds(directory, members, CrashClients.NBD, System.nanoTime());
 
       assertThatThrownBy(() -> crashes.run(20))

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -82,7 +82,7 @@ final class CrashRounds {
     try (CrashWriters writers =
         CrashWriters.start(clients.connect(array), ledger, random.split())) {
       if (promised) {
-        ledger.awaitDurableWrite(GiveUp.AFTER);
+        ledger.awaitDurableWrite(TestTimeout.AFTER);
       }
       // Long delays reach the clearing of bits. Short delays interrupt the resync from the previous
       // round.

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -20,7 +20,7 @@ class DemoIT {
   /**
    * The timeout allows for a heavily loaded machine. On an idle machine the demo takes 20 seconds.
    */
-  private static final Duration LIMIT = GiveUp.AFTER;
+  private static final Duration LIMIT = TestTimeout.AFTER;
 
   private static final int SIGTERM_STATUS = 128 + 15;
 

@@ -5,7 +5,7 @@ import static io.mirrorctl.it.ReleasedProgram.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -39,7 +39,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * including arrays that are in use.
  */
 @Tag("slow")
-@Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class EarlierReleasesIT {
   private static final long PART = 1 << 20;
 
@@ -80,17 +80,17 @@ class EarlierReleasesIT {
     return command;
   }
 
-  private NumberedWriter write(NodeProcess node, long start) throws IOException {
+  private SequenceNumberWriter write(NodeProcess node, long start) throws IOException {
     ClusterNodes.awaitExport(node);
-    NumberedWriter writer = NumberedWriter.start(ClusterNodes.connect(node), start);
-    ClusterNodes.soon("it writes", () -> writer.count() > 2 * NumberedWriter.BLOCKS);
+    SequenceNumberWriter writer = SequenceNumberWriter.start(ClusterNodes.connect(node), start);
+    ClusterNodes.soon("it writes", () -> writer.count() > 2 * SequenceNumberWriter.BLOCKS);
     return writer;
   }
 
-  private static void check(NodeProcess node, NumberedWriter... writers) throws IOException {
+  private static void check(NodeProcess node, SequenceNumberWriter... writers) throws IOException {
     ClusterNodes.awaitExport(node);
     try (NbdDevice reader = ClusterNodes.connect(node)) {
-      for (NumberedWriter writer : writers) {
+      for (SequenceNumberWriter writer : writers) {
         writer.check(reader);
       }
     }
@@ -104,7 +104,7 @@ class EarlierReleasesIT {
     Tool.of(old.command("create", "m", disks.get(0), disks.get(1), "--cluster=c", "--assume-clean"))
         .run();
     long seconds = superblock(disks.getFirst()).ctimeInstant().getEpochSecond();
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {
         "--cluster=c",
         "--zookeeper",
@@ -148,18 +148,18 @@ class EarlierReleasesIT {
     String assemble = MemberFiles.assemble("m", disks);
 
     NodeProcess node = start(old, "n1", "--assemble", assemble);
-    NumberedWriter first = write(node, 0);
+    SequenceNumberWriter first = write(node, 0);
     node.kill();
     node = start(null, "n1", "--assemble", assemble);
     check(node, first);
-    NumberedWriter second = write(node, PART);
+    SequenceNumberWriter second = write(node, PART);
     Path config = directory.resolve("n1.yaml");
     Files.writeString(
         config, MemberFiles.mirrorctl("config", "--socket", node.ready().socket()).run().out());
     node.kill();
     node = start(old, "n1", "--config", config);
     check(node, first, second);
-    NumberedWriter third = write(node, 2 * PART);
+    SequenceNumberWriter third = write(node, 2 * PART);
     assertThat(third.stop()).isEmpty();
     ClusterNodes.awaitInSync(node);
     assertThat(node.terminate()).as(node.log()).isZero();
@@ -175,21 +175,21 @@ class EarlierReleasesIT {
     ReleasedProgram old = ReleasedProgram.of(release);
     Files.createDirectory(directory.resolve("state"));
     MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {
         "--cluster", "c", "--zookeeper", zookeeper.connectString(),
         "--session-timeout", "8s", "--assemble", MemberFiles.assemble("m", disks)
       };
       NodeProcess one = start(old, "n1", common);
       NodeProcess two = start(null, "n2", common);
-      NumberedWriter first = write(one, 0);
-      NumberedWriter second = write(two, PART);
+      SequenceNumberWriter first = write(one, 0);
+      SequenceNumberWriter second = write(two, PART);
       two.kill();
       ClusterNodes.soon("takeover", () -> ClusterNodes.slots(one).equals(List.of("n1 active")));
       assertThat(first.stop()).isEmpty();
       check(one, first, second);
       two = start(null, "n2", common);
-      NumberedWriter third = write(one, 2 * PART);
+      SequenceNumberWriter third = write(one, 2 * PART);
       one.kill();
       NodeProcess left = two;
       ClusterNodes.soon("takeover", () -> ClusterNodes.slots(left).equals(List.of("n2 active")));
@@ -212,7 +212,7 @@ class EarlierReleasesIT {
     MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));
     var oldPortal = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
     var newPortal = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       NodeProcess released = startHead(old, "n1", zookeeper, oldPortal);
       NodeProcess present = startHead(null, "n2", zookeeper, newPortal);
       String target = PlainInitiator.TARGET;
@@ -307,7 +307,7 @@ class EarlierReleasesIT {
   void aReleasedNodeIsRejectedWhileAnotherNodeMaintainsChecksums() throws Exception {
     ReleasedProgram old = ReleasedProgram.of(SECOND);
     ChecksumArrays.create(directory, "--cluster", "c");
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
       NodeProcess present = start(null, "n1", common);
       NodeProcess released = start(old, "n2", common);
@@ -339,7 +339,7 @@ class EarlierReleasesIT {
   void checksumsOfTheThirdReleaseStayValidAndItsNodesRunBesideNewOnes() throws Exception {
     ReleasedProgram old = ReleasedProgram.of(ReleasedProgram.THIRD);
     ChecksumArrays.create(directory, "--cluster", "c", "--size", "12M");
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
       NodeProcess released = start(old, "n1", common);
       NodeProcess present = start(null, "n2", common);

@@ -9,10 +9,10 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.server.DiskFencingEnforcer;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.nbd.server.NodeFences;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -37,8 +37,8 @@ final class FencingDisk implements AutoCloseable {
     disk = FileDevice.open(file, new DeviceAccess.Exclusive());
     var exports = new NbdExports();
     exports.add("disk", new Faulty(disk), "");
-    NodeFences fences =
-        NodeFences.load(
+    DiskFencingEnforcer fences =
+        DiskFencingEnforcer.load(
             Path.of(file + ".fences"), new UUID(1, 2), false, Ticker.systemTicker(), LAST_REQUESTS);
     server =
         NbdServer.start(

@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
@@ -27,7 +27,7 @@ public final class FuseFaultyFile implements AutoCloseable {
    * @param mountPoint the file to read and write, which this method creates
    */
   public static FuseFaultyFile inFrontOf(Path image, Path mountPoint, DiskFault... faults) {
-    HostNeeds.requirePrograms("qemu-storage-daemon", "fusermount3");
+    HostPrerequisites.requirePrograms("qemu-storage-daemon", "fusermount3");
     try {
       Files.createFile(mountPoint);
     } catch (IOException e) {

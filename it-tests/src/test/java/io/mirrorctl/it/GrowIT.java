@@ -45,8 +45,8 @@ class GrowIT {
       NodeProcess two = cluster.start("n2", "--assemble", assemble);
       assertGrown(grow(one, "--size", "8M"), 4);
       assertGrown(grow(one, "--size", "8M", "--force"), 0);
-      try (NumberedWriter first = NumberedWriter.start(connect(one), 0);
-          NumberedWriter second = NumberedWriter.start(connect(two), 4 << 20)) {
+      try (SequenceNumberWriter first = SequenceNumberWriter.start(connect(one), 0);
+          SequenceNumberWriter second = SequenceNumberWriter.start(connect(two), 4 << 20)) {
         soon("both write", () -> first.count() > 10 && second.count() > 10);
         assertGrown(grow(two, "--size", "max"), 0);
         long written = first.count();

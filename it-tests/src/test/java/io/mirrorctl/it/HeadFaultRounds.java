@@ -21,14 +21,14 @@ final class HeadFaultRounds {
   /** The size in bytes of a disk that is read completely after each fault. */
   private static final long SMALL = 6 << 20;
 
-  private final JointHeads heads;
+  private final MultiHeadFixture heads;
   private final List<SharedLun> luns;
   private final SplittableRandom random = new SplittableRandom(SEED);
 
   /** A fault and the head that it affects. */
   private record Round(HeadFault trouble, int victim) {}
 
-  private HeadFaultRounds(JointHeads heads, List<SharedLun> luns) {
+  private HeadFaultRounds(MultiHeadFixture heads, List<SharedLun> luns) {
     this.heads = heads;
     this.luns = luns;
   }
@@ -50,8 +50,9 @@ final class HeadFaultRounds {
   static void run(Path directory, int rounds, List<HeadFault> troubles)
       throws IOException, InterruptedException {
     var luns = new ArrayList<SharedLun>();
-    try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.values()), SMALL)) {
-      for (JointHeads.Lun lun : heads.luns()) {
+    try (MultiHeadFixture heads =
+        MultiHeadFixture.start(directory, List.of(TargetMode.values()), SMALL)) {
+      for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(SharedLun.connect(heads, lun));
       }
       new HeadFaultRounds(heads, luns).run(choose(rounds, troubles));

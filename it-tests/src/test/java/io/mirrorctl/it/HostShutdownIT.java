@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -31,8 +31,8 @@ class HostShutdownIT {
 
   @BeforeAll
   static void checkTheHost() {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("losetup", "mkfs.ext4");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4");
   }
 
   @BeforeEach
@@ -99,7 +99,7 @@ class HostShutdownIT {
         var attachment = attach(array)) {
       Tool.of("losetup", "--detach", device().toRealPath()).run();
 
-      Awaitility.await("the exit").atMost(GiveUp.AFTER).until(() -> !attachment.isAlive());
+      Awaitility.await("the exit").atMost(TestTimeout.AFTER).until(() -> !attachment.isAlive());
       assertThat(Tool.of(mirrorctl("attach", "--list", "--json")).run().out())
           .contains("its process has exited", "\"device\" : null");
       assertThat(device()).doesNotExist();

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChange;
@@ -130,7 +130,7 @@ class IscsiIT {
 
   @Test
   void qemuImgConvertsBothWays() throws IOException {
-    HostNeeds.requireQemuWithIscsi();
+    HostPrerequisites.requireQemuWithIscsi();
     byte[] bytes = new byte[64 << 20];
     new SplittableRandom(11).nextBytes(bytes);
     Arrays.fill(bytes, 5 << 20, 9 << 20, (byte) 0);
@@ -146,7 +146,7 @@ class IscsiIT {
 
   @Test
   void qemuIoWritesDiscardsAndReads() throws IOException {
-    HostNeeds.requireQemuWithIscsi();
+    HostPrerequisites.requireQemuWithIscsi();
     String said =
         Tool.of(
                 "qemu-io",

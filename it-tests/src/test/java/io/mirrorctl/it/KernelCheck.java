@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.net.URISyntaxException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -64,8 +64,8 @@ public final class KernelCheck {
 
   /** Runs the check, which must succeed, and returns the kernel's results. */
   public Map<String, String> run() {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("apt-get", "qemu-system-x86_64", "mke2fs", "xz");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("apt-get", "qemu-system-x86_64", "mke2fs", "xz");
     var command = new ArrayList<Object>(List.of("bash", script()));
     command.addAll(options);
     command.addAll(members);

@@ -3,8 +3,8 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.hash.Hashing;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.KernelFixture;
 import io.mirrorctl.core.format.Superblock;
@@ -143,7 +143,7 @@ class KernelFixturesIT {
         ledger = new WriteLedger(client.size());
       }
       try (var writers = CrashWriters.start(array, ledger, new SplittableRandom(31))) {
-        ledger.awaitDurableWrite(GiveUp.AFTER);
+        ledger.awaitDurableWrite(TestTimeout.AFTER);
         Thread.sleep(500);
         array.node().kill();
         writers.join();

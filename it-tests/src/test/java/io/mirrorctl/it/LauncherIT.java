@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.attach.worker.Worker;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -34,7 +34,7 @@ class LauncherIT {
 
   @BeforeAll
   static void mayMount() {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
   }
 
   @BeforeEach

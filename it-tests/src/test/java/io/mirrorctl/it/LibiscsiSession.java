@@ -5,7 +5,7 @@ import static java.lang.foreign.ValueLayout.JAVA_BYTE;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.lang.foreign.ValueLayout.JAVA_LONG;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
@@ -118,7 +118,7 @@ final class LibiscsiSession implements AutoCloseable {
    */
   static LibiscsiSession login(
       String portal, String target, String initiator, int isid, Duration limit) throws IOException {
-    HostNeeds.requireLibrary(LIBRARY);
+    HostPrerequisites.requireLibrary(LIBRARY);
     try (Arena arena = Arena.ofConfined()) {
       var name = arena.allocateFrom(initiator);
       var session = new LibiscsiSession((MemorySegment) call(Library.CREATE, name));

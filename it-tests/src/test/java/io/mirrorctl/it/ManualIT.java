@@ -4,8 +4,8 @@ import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Manual;
-import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.ShellQuoter;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -17,8 +17,8 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Runs the manual's command blocks that show no output; {@link OperatingIT} covers the others. Each
- * command must succeed. Host directories are replaced by test directories, disks by files, and
+ * Runs the manual's command blocks that show no output; {@link ManualExamplesIT} covers the others.
+ * Each command must succeed. Host directories are replaced by test directories, disks by files, and
  * hosts by loopback addresses.
  */
 @Tag("slow")
@@ -60,7 +60,7 @@ class ManualIT {
       Files.createDirectories(directory.resolve(place));
     }
     program("mirrorctl", "exec '%s' \"$@\"".formatted(LauncherCommand.command().getFirst()));
-    program("systemctl", "echo systemctl \"$@\""); // UnitsTest checks the units.
+    program("systemctl", "echo systemctl \"$@\""); // SystemdUnitsTest checks the units.
     LauncherCommand.of("--version").run(); // This may trigger the build.
     String script =
         String.join("\n", parts)
@@ -102,7 +102,7 @@ class ManualIT {
 
   @Test
   void theDeviceOfACheckoutOutlivesItsNode() throws IOException {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     String write =
         "dd if=/dev/zero of=/run/mirrorctl/attach/vol/device count=1 bs=4k oflag=direct\n";
 
@@ -122,8 +122,8 @@ class ManualIT {
 
   @Test
   void oneDiskBecomesAMountedMirror() throws IOException {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("jq", "mkfs.ext4", "e2fsck", "resize2fs");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("jq", "mkfs.ext4", "e2fsck", "resize2fs");
     String test = Manual.block("reference.md", "status --test");
 
     String printed =
@@ -187,7 +187,7 @@ class ManualIT {
 
   @Test
   void aNodeUsesADiskServerWithTlsAndOneWithout() throws IOException {
-    HostNeeds.requirePrograms("openssl");
+    HostPrerequisites.requirePrograms("openssl");
     String disk = "/dev/disk/by-id/wwn-0x5000c500a1b2c3d4";
 
     String printed =
@@ -215,8 +215,8 @@ class ManualIT {
 
   @Test
   void aGuestGetsTheDiskOfATarget() throws IOException {
-    HostNeeds.requirePrograms("qemu-system-x86_64", "iscsi-inq");
-    HostNeeds.requireQemuWithIscsi();
+    HostPrerequisites.requirePrograms("qemu-system-x86_64", "iscsi-inq");
+    HostPrerequisites.requireQemuWithIscsi();
     String iqn = "iqn.2026-01.com.example:";
     String guest = Manual.block("iscsi.md", "qemu-system").strip();
 
@@ -258,11 +258,11 @@ class ManualIT {
 
   @Test
   void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     String node = "mirrorctl node --cluster lab --assemble vol=a,b";
     String withoutIt =
         Mounts.shellInNewNamespace("mount -t tmpfs none only1 && exec \"$@\"").stream()
-            .map(ShellWord::of)
+            .map(ShellQuoter::of)
             .collect(joining(" "));
 
     String printed =

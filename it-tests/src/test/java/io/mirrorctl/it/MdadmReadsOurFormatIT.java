@@ -4,16 +4,16 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -114,9 +114,9 @@ class MdadmReadsOurFormatIT {
 
   @Test
   void aMemberWithAnInternalBitmapAndBadBlocks() {
-    HostNeeds.requireRoot(); // mdadm lists bad blocks only for root.
+    HostPrerequisites.requireRoot(); // mdadm lists bad blocks only for root.
     MemberLayout layout = layout(64 * MIB_SECTORS, BitmapKind.INTERNAL, 0, 65536);
-    Superblock s = superblock(layout).with(Feature.BAD_BLOCKS).build();
+    Superblock s = superblock(layout).with(SuperblockFeature.BAD_BLOCKS).build();
     var bad = List.of(new SectorRange(3000, 3008), new SectorRange(4096, 5000));
     MemberImage image =
         image(layout, s)
@@ -359,10 +359,10 @@ class MdadmReadsOurFormatIT {
             .events(19)
             .devRoles(ImmutableIntArray.of(0, 1, FREE, FREE));
     if (layout.bitmapKind() != BitmapKind.NONE) {
-      builder.with(Feature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
+      builder.with(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
     }
     if (layout.bitmapKind() == BitmapKind.CLUSTERED) {
-      builder.with(Feature.CLUSTERED);
+      builder.with(SuperblockFeature.CLUSTERED);
     }
     return builder;
   }

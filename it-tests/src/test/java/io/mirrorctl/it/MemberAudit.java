@@ -5,8 +5,8 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import java.io.IOException;
@@ -46,7 +46,7 @@ final class MemberAudit {
 
   /** Returns the number of set bits in all slots of a member. */
   long dirtyChunks(int member) throws IOException {
-    return slots(member).stream().mapToLong(SlotImage::dirtyChunks).sum();
+    return slots(member).stream().mapToLong(BitmapSlotImage::dirtyChunks).sum();
   }
 
   /** Returns the number of slots of a member that have set bits. */
@@ -54,9 +54,9 @@ final class MemberAudit {
     return slots(member).stream().filter(slot -> slot.dirtyChunks() > 0).count();
   }
 
-  private List<SlotImage> slots(int member) throws IOException {
+  private List<BitmapSlotImage> slots(int member) throws IOException {
     MemberMetadata m = metadata.get(member);
-    var slots = new ArrayList<SlotImage>();
+    var slots = new ArrayList<BitmapSlotImage>();
     for (int slot = 0; slot < m.bitmapHeaders().size(); slot++) {
       if (!(m.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Valid)) {
         throw new AssertionError(m.deviceName() + ": " + m.bitmapHeaders().get(slot));
@@ -118,7 +118,7 @@ final class MemberAudit {
         }
         continue;
       }
-      List<SlotImage> slots = slots(member);
+      List<BitmapSlotImage> slots = slots(member);
       var chunks = new TreeSet<Long>();
       differences.forEach(s -> chunks.add(s / slots.getFirst().geometry().chunkSectors()));
       for (long chunk : chunks) {

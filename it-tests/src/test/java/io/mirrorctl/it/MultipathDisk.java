@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.it.LibiscsiSession.Answer;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -164,7 +164,7 @@ final class MultipathDisk implements RawDisk {
    *     another path
    */
   synchronized Answer command(String cdb, byte[] out, int inLength) throws IOException {
-    long end = System.nanoTime() + GiveUp.AFTER.toNanos();
+    long end = System.nanoTime() + TestTimeout.AFTER.toNanos();
     while (!closed && System.nanoTime() - end < 0) {
       if (current == null && !choose()) {
         sleep(PAUSE);
@@ -186,7 +186,7 @@ final class MultipathDisk implements RawDisk {
         sleep(RECOVERY);
       }
     }
-    throw new IOException(closed ? "it is closed" : "no path to the LUN in " + GiveUp.AFTER);
+    throw new IOException(closed ? "it is closed" : "no path to the LUN in " + TestTimeout.AFTER);
   }
 
   /**
@@ -197,7 +197,7 @@ final class MultipathDisk implements RawDisk {
     for (Path path : paths) {
       done(
           await()
-              .atMost(GiveUp.AFTER)
+              .atMost(TestTimeout.AFTER)
               .pollDelay(Duration.ZERO)
               .ignoreExceptionsInstanceOf(
                   IOException.class) // If the session is lost, retry in a new session.

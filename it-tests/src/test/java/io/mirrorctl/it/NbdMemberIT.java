@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -36,7 +36,7 @@ class NbdMemberIT {
       try (var array = ServedArray.start(directory, List.of(files.get(0), url))) {
         var ledger = new WriteLedger(size(array));
         try (var writers = CrashWriters.start(array, ledger, new SplittableRandom(21))) {
-          ledger.awaitDurableWrite(GiveUp.AFTER);
+          ledger.awaitDurableWrite(TestTimeout.AFTER);
           for (int i = 0; i < 3; i++) {
             Thread.sleep(300);
             server.kill();
@@ -69,7 +69,7 @@ class NbdMemberIT {
       var random = new SplittableRandom(22);
       var ledger = new WriteLedger(size(array));
       try (var writers = CrashWriters.start(array, ledger, random.split())) {
-        ledger.awaitDurableWrite(GiveUp.AFTER);
+        ledger.awaitDurableWrite(TestTimeout.AFTER);
         for (int i = 0; i < 5; i++) {
           Thread.sleep(300);
           remote.simulateCrash(random);

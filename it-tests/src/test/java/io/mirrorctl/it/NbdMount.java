@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
@@ -32,8 +32,8 @@ public final class NbdMount implements AutoCloseable {
    * @param directory the directory for the mount points and the nbdfuse log; this method creates it
    */
   public static NbdMount connect(String uri, Path directory) {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("nbdfuse", "fusermount3", "losetup", "mkfs.ext4", "e2fsck");
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("nbdfuse", "fusermount3", "losetup", "mkfs.ext4", "e2fsck");
     Path disk = directory.resolve("disk");
     try {
       Files.createDirectory(directory);

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -21,7 +21,7 @@ class NbdMountIT {
 
   @BeforeAll
   static void checkTheHost() {
-    HostNeeds.requirePrograms("nbdkit");
+    HostPrerequisites.requirePrograms("nbdkit");
   }
 
   @BeforeEach

@@ -4,7 +4,7 @@ import static io.mirrorctl.it.MemberFiles.mirrorctl;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.net.HostAndPort;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.Superblock;
@@ -94,7 +94,7 @@ class NodeIT {
       assertThat(node.terminate()).isZero();
     }
     assertThat(node.log().lines())
-        .filteredOn(line -> !line.contains("its superblocks call it test; here it is m"))
+        .filteredOn(line -> !line.contains("record the name test, but it is assembled as m"))
         .hasSize(1); // The only other output is the ready line.
     assertThat(directory.resolve("node.sock")).doesNotExist();
     assertThat(directory.resolve("nbd.sock")).doesNotExist();
@@ -131,7 +131,7 @@ class NodeIT {
                   new NodeRequest.Wait(
                       "m",
                       NodeRequest.Wait.Until.IN_SYNC,
-                      OptionalLong.of(GiveUp.AFTER.toMillis())));
+                      OptionalLong.of(TestTimeout.AFTER.toMillis())));
       assertThat(array.state()).isIn("clean", "active");
       try (NbdDevice client = connect(node)) {
         ByteBuffer found = ByteBuffer.allocate(1 << 17);

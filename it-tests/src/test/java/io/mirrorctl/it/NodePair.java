@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import java.io.IOException;
@@ -57,7 +57,7 @@ final class NodePair implements AutoCloseable {
    */
   static NodePair start(Path directory) throws IOException {
     Files.createDirectories(directory);
-    EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"));
+    EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
     var way = new TcpProxy(zookeeper.connectString());
     NodeProcess strong = start(directory, "strong", zookeeper.connectString());
     NodeProcess weak = start(directory, "weak", way.connectString());
@@ -121,7 +121,7 @@ final class NodePair implements AutoCloseable {
   private void awaitNodes(int count) {
     Awaitility.await("%d in the cluster".formatted(count))
         .ignoreExceptions()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() ->
             ClusterNodes.members(strong).stream().filter(m -> m.state().equals("up")).count()
                 == count);

@@ -83,8 +83,8 @@ class PathLossIT {
     Background cut = way("n2");
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (NumberedWriter goesOn = NumberedWriter.start(connect(first), 0);
-        NumberedWriter loses = NumberedWriter.start(connect(second), PART)) {
+    try (SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(first), 0);
+        SequenceNumberWriter loses = SequenceNumberWriter.start(connect(second), PART)) {
       soon("both write", () -> goesOn.count() > ENOUGH && loses.count() > ENOUGH);
 
       cut.kill();
@@ -129,7 +129,7 @@ class PathLossIT {
     Background cut = way("n2");
     NodeProcess first = node("n1");
     NodeProcess second = node("n2", "--on-path-loss", "fail");
-    try (NumberedWriter goesOn = NumberedWriter.start(connect(second), PART)) {
+    try (SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(second), PART)) {
       soon("it writes", () -> goesOn.count() > ENOUGH);
       cut.kill();
       soon("it is failed", () -> states(first).equals(List.of("in-sync", "faulty")));

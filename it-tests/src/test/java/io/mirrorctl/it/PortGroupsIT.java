@@ -11,14 +11,14 @@ import io.mirrorctl.iscsi.IscsiServer;
 import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -60,8 +60,8 @@ class PortGroupsIT {
   void serve() throws IOException {
     Env env = Env.system();
     var target = new ScsiTarget(TARGET);
-    var shape = new UnitProperties(new UUID(1, 2), "lun", 512, 4096, false, false, false);
-    var state = LunState.open(new ForgetfulStore(), 1, env);
+    var shape = new LogicalUnitProperties(new UUID(1, 2), "lun", 512, 4096, false, false, false);
+    var state = LunState.open(new NoOpLunStore(), 1, env);
     target.map(0, new LogicalUnit(disk, shape, state, heads, env));
     first = serve(target, 1, env);
     second = serve(target, 2, env);

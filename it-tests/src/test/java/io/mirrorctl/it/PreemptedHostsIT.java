@@ -52,8 +52,8 @@ class PreemptedHostsIT {
     var luns = new ArrayList<ReservedLun>();
     List<TargetMode> modes =
         List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.ACTIVE_STANDBY, TargetMode.PROXY);
-    try (JointHeads heads = JointHeads.start(directory, modes)) {
-      for (JointHeads.Lun lun : heads.luns()) {
+    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes)) {
+      for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(ReservedLun.connect(heads, lun));
       }
       for (int round = 0; round < troubles.size(); round++) {
@@ -77,7 +77,7 @@ class PreemptedHostsIT {
    *     LUNs it starts together with the fault
    */
   private void round(
-      JointHeads heads,
+      MultiHeadFixture heads,
       List<ReservedLun> luns,
       Set<ReservedLun> before,
       HeadFault trouble,

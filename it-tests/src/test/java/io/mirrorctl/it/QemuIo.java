@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -19,7 +19,7 @@ import java.util.concurrent.TimeUnit;
 final class QemuIo implements AutoCloseable {
   private static final String MARK = "no-such-command-";
   private static final String END = "";
-  private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(GiveUp.SECONDS);
+  private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(TestTimeout.SECONDS);
 
   private final Process process;
   private final Writer input;
@@ -34,7 +34,7 @@ final class QemuIo implements AutoCloseable {
 
   /** Opens an export as a guest disk, without a host cache. */
   static QemuIo open(String uri) {
-    HostNeeds.requirePrograms("stdbuf", "qemu-io");
+    HostPrerequisites.requirePrograms("stdbuf", "qemu-io");
     try {
       return new QemuIo(
           new ProcessBuilder("stdbuf", "-oL", "qemu-io", "-f", "raw", "-t", "none", uri)

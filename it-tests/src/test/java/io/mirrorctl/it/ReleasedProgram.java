@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.File;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
@@ -34,12 +34,12 @@ final class ReleasedProgram {
    * history.
    */
   static ReleasedProgram of(String commit) throws IOException {
-    HostNeeds.requirePrograms("git", "tar");
+    HostPrerequisites.requirePrograms("git", "tar");
     Path directory = Path.of("target", "released", commit).toAbsolutePath();
     var program = new ReleasedProgram(directory);
     Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runUnchecked();
     if (known.status() != 0) {
-      throw HostNeeds.unmet("needs a checkout with the commit " + commit);
+      throw HostPrerequisites.unmet("needs a checkout with the commit " + commit);
     }
     Path lock = Files.createDirectories(directory).resolve("lock");
     try (FileChannel file = FileChannel.open(lock, CREATE, WRITE);

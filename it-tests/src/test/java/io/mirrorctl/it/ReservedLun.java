@@ -3,9 +3,9 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.it.JointHeads.Lun;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.it.LibiscsiSession.Answer;
+import io.mirrorctl.it.MultiHeadFixture.Lun;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -85,7 +85,7 @@ final class ReservedLun implements AutoCloseable {
       pace.hurry();
       long before = count.get();
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> end.isCompletedExceptionally() || count.get() >= before + 10);
     }
   }
@@ -95,7 +95,7 @@ final class ReservedLun implements AutoCloseable {
     this.survivor = survivor;
   }
 
-  static ReservedLun connect(JointHeads heads, Lun lun) throws IOException {
+  static ReservedLun connect(MultiHeadFixture heads, Lun lun) throws IOException {
     String target = lun.target();
     var all =
         new ReservedLun(lun, MultipathDisk.connect(heads.portals(0), target, INITIATOR, 0x10));

@@ -8,7 +8,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Reboots three hosts by following the procedure in docs/cluster.md, while a client writes through another host.
+ * Reboots three hosts by following the procedure in docs/cluster.md, while a client writes through
+ * another host.
  */
 final class RollingReboot {
   private static final List<List<String>> HOSTS =
@@ -21,11 +22,12 @@ final class RollingReboot {
   }
 
   void run() throws IOException, InterruptedException {
-    List<NumberedWriter> writers = new ArrayList<>();
+    List<SequenceNumberWriter> writers = new ArrayList<>();
     for (int host = 0; host < HOSTS.size(); host++) {
       int next = (host + 1) % HOSTS.size();
       awaitOkToStop(host);
-      try (NumberedWriter writer = NumberedWriter.start(nodes.open(next), (long) host << 20)) {
+      try (SequenceNumberWriter writer =
+          SequenceNumberWriter.start(nodes.open(next), (long) host << 20)) {
         writers.add(writer);
         reboot(host, next, writer);
         assertThat(writer.stop()).isEmpty();
@@ -33,14 +35,14 @@ final class RollingReboot {
     }
     for (int node = 0; node < HOSTS.size(); node++) {
       try (NbdDevice reader = nodes.open(node)) {
-        for (NumberedWriter writer : writers) {
+        for (SequenceNumberWriter writer : writers) {
           writer.check(reader);
         }
       }
     }
   }
 
-  private void reboot(int host, int next, NumberedWriter writer)
+  private void reboot(int host, int next, SequenceNumberWriter writer)
       throws IOException, InterruptedException {
     List<ServiceContainer> services = HOSTS.get(host).stream().map(nodes::service).toList();
     awaitWrites(writer);
@@ -68,8 +70,8 @@ final class RollingReboot {
     assertThat(result.getExitCode()).as("%s", result).isZero();
   }
 
-  private void awaitWrites(NumberedWriter writer) throws InterruptedException {
-    long goal = writer.count() + NumberedWriter.BLOCKS;
+  private void awaitWrites(SequenceNumberWriter writer) throws InterruptedException {
+    long goal = writer.count() + SequenceNumberWriter.BLOCKS;
     nodes.await("the client writes", () -> writer.count() >= goal || writer.ended().isDone());
     assertThat(writer.ended()).isNotDone();
   }

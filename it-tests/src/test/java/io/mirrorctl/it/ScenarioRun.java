@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Mirrorctl;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.it.NodePair.Loss;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -27,14 +27,15 @@ import org.awaitility.Awaitility;
 final class ScenarioRun {
 
   /** A timeout that only a hung operation reaches, even on a busy machine. */
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   /** The polling interval. It is long because dozens of runs poll concurrently. */
   private static final Duration POLL = Duration.ofMillis(300);
 
   private static final String SLOW = "100K";
   private static final long PART = 4 << 20;
-  private static final long PART_OF_A_LIFE = (long) NumberedWriter.BLOCKS * NumberedWriter.BLOCK;
+  private static final long PART_OF_A_LIFE =
+      (long) SequenceNumberWriter.BLOCKS * SequenceNumberWriter.BLOCK;
   private static final Duration REST = Duration.ofMillis(50);
 
   private final Scenario scenario;
@@ -51,7 +52,7 @@ final class ScenarioRun {
   private final Set<NodeProcess> users = new LinkedHashSet<>();
 
   /** A client that writes through one node for as long as that node runs. */
-  private record Client(NodeProcess node, NumberedWriter writer) {}
+  private record Client(NodeProcess node, SequenceNumberWriter writer) {}
 
   /**
    * Creates a run.
@@ -185,7 +186,8 @@ final class ScenarioRun {
   private void write(NodeProcess node) throws IOException {
     long start = (node == pair.victim() ? 0 : PART) + clients.size() * PART_OF_A_LIFE;
     clients.add(
-        new Client(node, NumberedWriter.start(ClusterNodes.connect(node, array), start, REST)));
+        new Client(
+            node, SequenceNumberWriter.start(ClusterNodes.connect(node, array), start, REST)));
   }
 
   private ArrayDetail detail(NodeProcess node) throws IOException, InterruptedException {

@@ -1,7 +1,7 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -29,7 +29,7 @@ public final class SectorLoopDevice implements AutoCloseable {
    * @param sectorBytes the logical sector size: 512, 1024, 2048 or 4096
    */
   public static SectorLoopDevice attach(Path file, int sectorBytes) {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     var losetup = Tool.of("losetup", "--find", "--show", "--sector-size", sectorBytes, file);
     // Another process may take the free device between the query and the attachment.
     for (int attempt = 0; attempt < 5; attempt++) {
@@ -70,7 +70,7 @@ public final class SectorLoopDevice implements AutoCloseable {
     Tool.of("losetup", "--detach", device).run();
     // Another process may reuse the device immediately.
     Awaitility.await("nobody holds " + device)
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> !attached() || !file().equals(file));
   }
 }

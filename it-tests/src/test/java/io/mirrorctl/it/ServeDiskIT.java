@@ -94,11 +94,11 @@ class ServeDiskIT {
     NodeProcess second = node("n2");
     NodeIdentity victim = identity(first, 2);
     var inItsName = NbdClientConfig.DEFAULT.sharedBy(victim).withRetryLimit(Duration.ZERO);
-    try (NumberedWriter killed = NumberedWriter.start(connect(second), 0);
+    try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
         NbdDevice ghost =
             NbdDevice.connect(NbdUri.parse(disks.getFirst().url()), inItsName, Env.system())) {
       soon("it writes", () -> killed.count() > ENOUGH);
-      NumberedWriter.read(ghost, DISK_BYTES / 2, 0);
+      SequenceNumberWriter.read(ghost, DISK_BYTES / 2, 0);
 
       nodes.kill(second);
 
@@ -112,7 +112,7 @@ class ServeDiskIT {
             .withMessageContaining("fenced");
       }
       assertThatIOException()
-          .isThrownBy(() -> NumberedWriter.write(ghost, DISK_BYTES / 2, 0, NEWER));
+          .isThrownBy(() -> SequenceNumberWriter.write(ghost, DISK_BYTES / 2, 0, NEWER));
       assertThat(killed.ended().join()).isPresent();
       try (NbdDevice reader = connect(first)) {
         killed.check(reader);
@@ -128,11 +128,11 @@ class ServeDiskIT {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
     NodeIdentity victim = identity(first, 2);
-    List<NumberedWriter> asleep = new ArrayList<>();
+    List<SequenceNumberWriter> asleep = new ArrayList<>();
     for (int i = 0; i < 8; i++) {
-      asleep.add(NumberedWriter.start(connect(second), i << 20));
+      asleep.add(SequenceNumberWriter.start(connect(second), i << 20));
     }
-    for (NumberedWriter each : asleep) {
+    for (SequenceNumberWriter each : asleep) {
       soon("all write", () -> each.count() > ENOUGH);
     }
 
@@ -145,14 +145,14 @@ class ServeDiskIT {
     try (NbdDevice writer = connect(first)) {
       for (int i = 0; i < asleep.size(); i++) {
         asleep.get(i).check(writer);
-        for (int block = 0; block < NumberedWriter.BLOCKS; block++) {
-          NumberedWriter.write(writer, i << 20, block, NEWER + block);
+        for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
+          SequenceNumberWriter.write(writer, i << 20, block, NEWER + block);
         }
       }
     }
     second.resume();
 
-    for (NumberedWriter each : asleep) {
+    for (SequenceNumberWriter each : asleep) {
       assertThat(each.ended().join()).isPresent();
       each.close();
     }
@@ -160,8 +160,8 @@ class ServeDiskIT {
     for (NodeProcess node : List.of(first, second)) {
       try (NbdDevice reader = connect(node)) {
         for (int i = 0; i < asleep.size(); i++) {
-          for (int block = 0; block < NumberedWriter.BLOCKS; block++) {
-            assertThat(NumberedWriter.read(reader, i << 20, block).getLong())
+          for (int block = 0; block < SequenceNumberWriter.BLOCKS; block++) {
+            assertThat(SequenceNumberWriter.read(reader, i << 20, block).getLong())
                 .isEqualTo(NEWER + block);
           }
         }
@@ -178,8 +178,8 @@ class ServeDiskIT {
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (NumberedWriter one = NumberedWriter.start(connect(first), 0);
-        NumberedWriter other = NumberedWriter.start(connect(second), 4 << 20)) {
+    try (SequenceNumberWriter one = SequenceNumberWriter.start(connect(first), 0);
+        SequenceNumberWriter other = SequenceNumberWriter.start(connect(second), 4 << 20)) {
       for (int round = 0; round < 2; round++) {
         long soFar = one.count() + ENOUGH;
         long otherSoFar = other.count() + ENOUGH;
@@ -208,8 +208,8 @@ class ServeDiskIT {
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
-    try (NumberedWriter killed = NumberedWriter.start(connect(second), 0);
-        NumberedWriter goesOn = NumberedWriter.start(connect(first), 4 << 20)) {
+    try (SequenceNumberWriter killed = SequenceNumberWriter.start(connect(second), 0);
+        SequenceNumberWriter goesOn = SequenceNumberWriter.start(connect(first), 4 << 20)) {
       soon("both write", () -> killed.count() > ENOUGH && goesOn.count() > ENOUGH);
 
       disks.getFirst().kill();
@@ -257,7 +257,7 @@ class ServeDiskIT {
         serve(free, "--nbd", "unix:" + served + ".sock"), 1, "cannot listen", "another address");
     assertFails(serve(free, "--nbd", "nonsense"), 2, "nonsense");
     assertFails(serve(free), 2, "--nbd");
-    assertFails(serve("nbd://host/x", "--nbd", address), 2, "an NBD export already");
+    assertFails(serve("nbd://host/x", "--nbd", address), 2, "already an NBD export");
     assertFails(serve(free, "--nbd", address, "--tls", "require"), 2, "--tls-cert");
     Path state = Files.writeString(directory.resolve("state"), "rubbish\n");
     assertFails(serve(free, "--nbd", address, "--state", state), 1, state.toString());
@@ -299,7 +299,7 @@ class ServeDiskIT {
   void theServerOfTheLastCopyExitsOnlyAfterTheRebuild() throws Exception {
     serveDisks();
     NodeProcess node = node("n1");
-    try (NumberedWriter writer = NumberedWriter.start(connect(node), 0)) {
+    try (SequenceNumberWriter writer = SequenceNumberWriter.start(connect(node), 0)) {
       soon("it writes", () -> writer.count() > ENOUGH);
       assertThat(disks.getFirst().terminate()).isZero();
       soon("the disk is released", () -> states(node).contains("faulty"));
@@ -340,7 +340,7 @@ class ServeDiskIT {
             "--socket=" + directory.resolve("old.sock"),
             "--assemble=m=%s,%s".formatted(disks.getFirst().url(), disks.getLast().url()));
     try (var _ = NodeProcess.ofCommand(directory.resolve("old.log"), command);
-        NumberedWriter writer = NumberedWriter.start(connect(node), 0)) {
+        SequenceNumberWriter writer = SequenceNumberWriter.start(connect(node), 0)) {
       soon("it writes", () -> writer.count() > ENOUGH);
       for (int i = 0; i < disks.size(); i++) {
         assertThat(disks.get(i).terminate()).isZero();

@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -118,7 +118,7 @@ final class ServedArray implements AutoCloseable {
   void awaitIdle() throws IOException, InterruptedException {
     ask(
         new NodeRequest.Wait(
-            NAME, NodeRequest.Wait.Until.IDLE, OptionalLong.of(GiveUp.AFTER.toMillis())));
+            NAME, NodeRequest.Wait.Until.IDLE, OptionalLong.of(TestTimeout.AFTER.toMillis())));
   }
 
   /** Compares all members. */

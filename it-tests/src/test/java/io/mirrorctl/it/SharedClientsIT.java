@@ -23,12 +23,12 @@ import org.junit.jupiter.api.io.TempDir;
 class SharedClientsIT {
   @TempDir Path directory;
   private List<Path> disks;
-  private SharedNodes nodes;
+  private SharedArrayNodes nodes;
 
   @BeforeEach
   void start() {
     disks = MemberFiles.createShared(96 << 20, directory.resolve("a"), directory.resolve("b"));
-    nodes = SharedNodes.start(directory, disks, Duration.ofSeconds(10), 2);
+    nodes = SharedArrayNodes.start(directory, disks, Duration.ofSeconds(10), 2);
   }
 
   @AfterEach

@@ -3,8 +3,8 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.it.JointHeads.Lun;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.it.MultiHeadFixture.Lun;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -80,7 +80,7 @@ final class SharedLun implements AutoCloseable {
     this.ledger = new WriteLedger(reading.size());
   }
 
-  static SharedLun connect(JointHeads heads, Lun lun) throws IOException {
+  static SharedLun connect(MultiHeadFixture heads, Lun lun) throws IOException {
     String target = lun.target();
     return new SharedLun(
         lun,
@@ -129,7 +129,7 @@ final class SharedLun implements AutoCloseable {
   void awaitWrites() {
     long before = ledger.durableWrites();
     await("writes to " + lun.array())
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> reader.isCompletedExceptionally() || ledger.durableWrites() >= before + 10);
   }
 

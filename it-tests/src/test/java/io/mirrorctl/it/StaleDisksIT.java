@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -20,7 +20,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Tests the cluster's records about disks when one node runs a release that does not update them.
  */
 @Tag("slow")
-@Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StaleDisksIT {
   private static final NodeRequest.Stop STOP = new NodeRequest.Stop("m");
 
@@ -34,7 +34,7 @@ class StaleDisksIT {
     Path b = Files.createDirectory(directory.resolve("host2")).resolve("b");
     MemberFiles.createShared(16 << 20, a, b);
     String both = MemberFiles.assemble("m", List.of(a, b));
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"));
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
         NodeProcess old = start(released, "n1", zookeeper, "--assemble", both);
         NodeProcess witness = start(Jvm.mirrorctl(), "n2", zookeeper, "--assemble", both);
         NodeProcess returning = start(Jvm.mirrorctl(), "n3", zookeeper)) {
@@ -66,7 +66,7 @@ class StaleDisksIT {
     Path b = directory.resolve("b");
     MemberFiles.createShared(16 << 20, a, b);
     Path hidden = Files.move(b, Files.createDirectory(directory.resolve("away")).resolve("b"));
-    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"));
+    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
         NodeProcess current = start(Jvm.mirrorctl(), "n1", zookeeper);
         NodeProcess old = start(released, "n2", zookeeper)) {
       command(current, "assemble", "m", a, b, "--run").run();

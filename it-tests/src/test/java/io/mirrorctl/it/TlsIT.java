@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -185,7 +185,9 @@ class TlsIT {
     ArrayDetail array =
         client.ask(
             new NodeRequest.Wait(
-                "outer", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));
+                "outer",
+                NodeRequest.Wait.Until.IN_SYNC,
+                OptionalLong.of(TestTimeout.AFTER.toMillis())));
     assertThat(array.members()).extracting(ArrayDetail.Member::path).contains(url);
 
     Path in = random("data", 4 << 20);
@@ -195,7 +197,9 @@ class TlsIT {
     client.ask(new NodeRequest.ReAdd("outer", url)); // The node opens the disk again.
     client.ask(
         new NodeRequest.Wait(
-            "outer", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));
+            "outer",
+            NodeRequest.Wait.Until.IN_SYNC,
+            OptionalLong.of(TestTimeout.AFTER.toMillis())));
     assertThat(node.terminate()).isZero();
 
     Tool.Output compared = command(tls.ofDisks(), "compare", file, url);

@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
@@ -20,10 +20,10 @@ import java.util.stream.Stream;
 /**
  * An external program that runs to completion, with its output captured.
  *
- * <p>A program that is not installed counts as {@linkplain HostNeeds#unmet an unmet requirement}.
- * The test fails, with the program's complete output, if the program does not exit within the time
- * limit ({@link GiveUp} by default) or, in {@link #run}, exits with a nonzero status. Any processes
- * that it started are killed when the time limit expires.
+ * <p>A program that is not installed counts as {@linkplain HostPrerequisites#unmet an unmet
+ * requirement}. The test fails, with the program's complete output, if the program does not exit
+ * within the time limit ({@link TestTimeout} by default) or, in {@link #run}, exits with a nonzero
+ * status. Any processes that it started are killed when the time limit expires.
  */
 public final class Tool {
   private static final Map<String, String> DEBIAN_PACKAGES =
@@ -47,7 +47,7 @@ public final class Tool {
 
   private final List<String> command;
   private final Map<String, String> environment = new LinkedHashMap<>();
-  private Duration limit = GiveUp.AFTER;
+  private Duration limit = TestTimeout.AFTER;
   private byte[] input = {};
   private Path directory;
 
@@ -134,7 +134,7 @@ public final class Tool {
       return builder.start();
     } catch (IOException e) {
       String program = command.getFirst();
-      throw HostNeeds.unmet(
+      throw HostPrerequisites.unmet(
           "cannot start %s: %s; on Debian it is in the package %s"
               .formatted(program, e.getMessage(), DEBIAN_PACKAGES.getOrDefault(program, program)));
     }

@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -74,7 +74,7 @@ final class VerifyingWriter implements AutoCloseable {
   void awaitProgress() {
     int goal = written.get() + 2 * THREADS * FILES;
     Awaitility.await("more files")
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> written.get() >= goal || threads.stream().anyMatch(Future::isDone));
     threads.forEach(thread -> assertThat(thread).isNotDone());
   }
@@ -82,6 +82,6 @@ final class VerifyingWriter implements AutoCloseable {
   @Override
   public void close() {
     stopped = true;
-    threads.forEach(thread -> assertThat(thread).succeedsWithin(GiveUp.AFTER));
+    threads.forEach(thread -> assertThat(thread).succeedsWithin(TestTimeout.AFTER));
   }
 }

@@ -2,14 +2,14 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Waiter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -33,20 +33,21 @@ class WhyIT {
 
   @TempDir Path directory;
 
-  private static List<Waiter> why(SharedNodes nodes) throws IOException, InterruptedException {
+  private static List<BlockedOperation> why(SharedArrayNodes nodes)
+      throws IOException, InterruptedException {
     return nodes.ask(0, new NodeRequest.Why(Optional.empty()));
   }
 
   /** Returns a waiter and all of its causes. */
-  private static Stream<Waiter> chain(Waiter waiter) {
+  private static Stream<BlockedOperation> chain(BlockedOperation waiter) {
     return Stream.concat(Stream.of(waiter), waiter.because().stream().flatMap(WhyIT::chain));
   }
 
-  private static Optional<Waiter> whoBegins(List<Waiter> waiters, String who) {
+  private static Optional<BlockedOperation> whoBegins(List<BlockedOperation> waiters, String who) {
     return waiters.stream().filter(waiter -> waiter.who().startsWith(who)).findFirst();
   }
 
-  private static boolean leadsTo(Optional<Waiter> waiter, String what) {
+  private static boolean leadsTo(Optional<BlockedOperation> waiter, String what) {
     return waiter.stream().flatMap(WhyIT::chain).anyMatch(one -> one.what().equals(what));
   }
 
@@ -60,7 +61,7 @@ class WhyIT {
   void aWaitForAStalledNodeNamesThatNode() throws Exception {
     List<Path> disks =
         MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
-    try (SharedNodes nodes = SharedNodes.start(directory, disks, SESSION, 2);
+    try (SharedArrayNodes nodes = SharedArrayNodes.start(directory, disks, SESSION, 2);
         NbdDevice client =
             NbdDevice.connect(
                 NbdUri.parse(nodes.uri(0)),
@@ -88,8 +89,8 @@ class WhyIT {
       Awaitility.await()
           .ignoreExceptions()
           .untilAsserted(() -> {
-            List<Waiter> waiters = why(nodes);
-            Optional<Waiter> request = whoBegins(waiters, "a client request");
+            List<BlockedOperation> waiters = why(nodes);
+            Optional<BlockedOperation> request = whoBegins(waiters, "a client request");
             assertThat(leadsTo(request, "a member change to finish")).isTrue();
             assertThat(request.stream().flatMap(WhyIT::chain).toList())
                 .anySatisfy(one -> {
@@ -102,8 +103,8 @@ class WhyIT {
           });
       nodes.node(1).resume();
 
-      assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
-      assertThat(command.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
+      assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
+      assertThat(command.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isNull();
       Awaitility.await().ignoreExceptions().until(() -> why(nodes).isEmpty());
     }
   }

@@ -3,8 +3,8 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.junit.jupiter.params.provider.Arguments.arguments;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.RefusedCalls;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -30,10 +30,10 @@ class WithoutAioIT {
 
   @TempDir Path directory;
 
-  private void awaitWrites(List<NumberedWriter> writers) {
-    List<Long> before = writers.stream().map(NumberedWriter::count).toList();
+  private void awaitWrites(List<SequenceNumberWriter> writers) {
+    List<Long> before = writers.stream().map(SequenceNumberWriter::count).toList();
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> {
           for (int i = 0; i < WRITERS; i++) {
             if (writers.get(i).count() < before.get(i) + SOME) {
@@ -69,14 +69,14 @@ class WithoutAioIT {
     program.addAll(List.of(refused, "io.mirrorctl.cli.Main"));
     List<Path> files =
         TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
-    List<NumberedWriter> writers = new ArrayList<>();
+    List<SequenceNumberWriter> writers = new ArrayList<>();
     try (var pulled = FuseFaultyFile.inFrontOf(files.get(1), directory.resolve("pulled"));
         var array = ServedArray.startBy(program, directory, List.of(files.get(0), pulled.path()));
         NbdDevice client = ClusterNodes.connect(array.node(), ServedArray.NAME)) {
       for (int i = 0; i < WRITERS; i++) {
-        long part = (long) i * NumberedWriter.BLOCKS * NumberedWriter.BLOCK;
+        long part = (long) i * SequenceNumberWriter.BLOCKS * SequenceNumberWriter.BLOCK;
         writers.add(
-            NumberedWriter.start(ClusterNodes.connect(array.node(), ServedArray.NAME), part));
+            SequenceNumberWriter.start(ClusterNodes.connect(array.node(), ServedArray.NAME), part));
       }
       awaitWrites(writers);
       client.flush();
@@ -85,7 +85,7 @@ class WithoutAioIT {
       awaitWrites(writers);
       client.flush();
 
-      for (NumberedWriter writer : writers) {
+      for (SequenceNumberWriter writer : writers) {
         assertThat(writer.stop()).isEmpty();
         writer.check(client);
         writer.close();

@@ -2,8 +2,8 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -158,7 +158,7 @@ class WriteLogIT {
             .as("write %d was durable before %d began", write, newest)
             .isTrue();
       }
-      Awaitility.await().atMost(GiveUp.AFTER).until(() -> mirror.sync().isIdle());
+      Awaitility.await().atMost(TestTimeout.AFTER).until(() -> mirror.sync().isIdle());
       for (int write = 1; write <= WRITES; write++) {
         assertThat(read(mirror, write))
             .as("write %d after the resync", write)

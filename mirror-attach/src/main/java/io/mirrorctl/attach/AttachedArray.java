@@ -28,10 +28,14 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * The state of an array that is attached on this host, as recorded in a file by the attachment's process. The file remains if that process is killed.
+ * The state of an array that is attached on this host, as recorded in a file by the attachment's
+ * process. The file remains if that process is killed.
+ *
  * @param process the ID and start time of the process
- * @param device the block device, or empty if the device has already been removed but some writes are not yet durable
- * @param node the node through which the array is reached, or the most recently used node while there is no connection
+ * @param device the block device, or empty if the device has already been removed but some writes
+ *     are not yet durable
+ * @param node the node through which the array is reached, or the most recently used node while
+ *     there is no connection
  * @param trouble the reason for the reported state, or an empty string if there is no problem
  * @param reported the state that the process recorded last
  * @param since the time at which that state began
@@ -46,7 +50,8 @@ public record AttachedArray(
     AttachmentStatus.State reported,
     Instant since) {
   /**
-   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored, because that directory belongs to whichever service runs the command.
+   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored,
+   * because that directory belongs to whichever service runs the command.
    */
   private static final Path ATTACHMENTS_DIRECTORY =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
@@ -170,7 +175,9 @@ public record AttachedArray(
   }
 
   /**
-   * Returns a string that distinguishes a process from other processes with the same ID. The string contains the start time relative to the host's boot, because a wall-clock time would change when the host's clock is set.
+   * Returns a string that distinguishes a process from other processes with the same ID. The string
+   * contains the start time relative to the host's boot, because a wall-clock time would change
+   * when the host's clock is set.
    */
   static String identity(long pid) {
     String fields;
@@ -254,7 +261,7 @@ public record AttachedArray(
       try {
         HostProgram.run("umount", mount.path().toString());
       } catch (IOException e) {
-        Optional<String> user = FileUsers.first(List.of(mount.path()));
+        Optional<String> user = OpenFileProcessFinder.first(List.of(mount.path()));
         throw new CommandException(
             ExitCode.FAILED,
             user.isPresent()
@@ -271,7 +278,9 @@ public record AttachedArray(
     if (claim.isPresent()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "%s: %s".formatted(name, FileUsers.obstacle(disk).orElse(claim.get().getMessage())),
+          "%s: %s"
+              .formatted(
+                  name, OpenFileProcessFinder.obstacle(disk).orElse(claim.get().getMessage())),
           claim.get());
     }
   }
@@ -290,7 +299,8 @@ public record AttachedArray(
   }
 
   /**
-   * Makes all data that the kernel has cached for the device durable. Child processes perform the sync, because a process that waits for a device that it serves itself cannot be killed.
+   * Makes all data that the kernel has cached for the device durable. Child processes perform the
+   * sync, because a process that waits for a device that it serves itself cannot be killed.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {
@@ -312,7 +322,7 @@ public record AttachedArray(
 
   private void awaitUsers(Path disk, Env env) throws IOException {
     List<Path> parts = BlockDeviceBackend.withPartitions(disk);
-    FileUsers.awaitClosed(name, parts, FileUsers.all(parts), env);
+    OpenFileProcessFinder.awaitClosed(name, parts, OpenFileProcessFinder.all(parts), env);
   }
 
   /**
@@ -334,7 +344,7 @@ public record AttachedArray(
             "nbdfuse.log",
             BlockDeviceBackend.SOCKET,
             BlockDeviceBackend.CLIENT_PID,
-            WritebackSocket.NAME,
+            WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
             FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
@@ -342,7 +352,8 @@ public record AttachedArray(
   }
 
   /**
-   * A check that reports why the requests of an array are currently stalled. The result is empty if no requests are stalled.
+   * A check that reports why the requests of an array are currently stalled. The result is empty if
+   * no requests are stalled.
    */
   interface StallCheck {
     Optional<AttachmentStatus> now() throws IOException;
@@ -350,6 +361,7 @@ public record AttachedArray(
 
   /**
    * Waits until the array's requests are being served.
+   *
    * @throws CommandException if the requests are still stalled after the time that a failover takes
    */
   static void awaitNode(String name, StallCheck trouble, Env env)
@@ -389,7 +401,7 @@ public record AttachedArray(
     String noted = "";
     while (!Await.ends(process.onExit(), EXIT_TIMEOUT)) {
       Optional<Path> used = find(name).flatMap(AttachedArray::device);
-      String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
+      String why = used.isPresent() ? OpenFileProcessFinder.obstacle(used.get()).orElse("") : "";
       if (!why.isEmpty() && !why.equals(noted)) {
         notes.accept("waiting, because " + why);
         noted = why;

@@ -2,16 +2,16 @@ package io.mirrorctl.attach;
 
 import static java.util.Objects.requireNonNull;
 
-import io.mirrorctl.attach.worker.Geometry;
-import io.mirrorctl.attach.worker.KernelFile;
-import io.mirrorctl.attach.worker.NodeSearch;
+import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.RequestLog;
+import io.mirrorctl.attach.worker.UsableNodeFinder;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -40,9 +40,12 @@ import java.util.function.Consumer;
 /**
  * Provides an array as a block device on this host for as long as this process runs.
  *
- * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker process serves the device's requests and can be replaced at any time ({@link Supervisor}).
+ * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
+ * process serves the device's requests and can be replaced at any time ({@link Supervisor}).
  *
- * <p>If this process is killed, the device fails, and a file system on the device gets I/O errors. All data that was synced is safely on the array. The next attachment with the same name unmounts and removes the leftover device.
+ * <p>If this process is killed, the device fails, and a file system on the device gets I/O errors.
+ * All data that was synced is safely on the array. The next attachment with the same name unmounts
+ * and removes the leftover device.
  */
 public final class Attachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(Attachment.class.getName());
@@ -56,7 +59,8 @@ public final class Attachment implements Closeable {
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   /**
-   * How long programs that use the device can delay a shutdown. systemd kills such programs after 90 s.
+   * How long programs that use the device can delay a shutdown. systemd kills such programs after
+   * 90 s.
    */
   private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
 
@@ -87,8 +91,8 @@ public final class Attachment implements Closeable {
   /** The connection that reserves the array until the first worker takes over. */
   private final NbdDevice firstConnection;
 
-  private final Geometry geometry;
-  private final KernelFile requestLog;
+  private final AttachedDeviceGeometry geometry;
+  private final NativeFileDescriptor requestLog;
   private final Supervisor supervisor;
   private final Env env;
 
@@ -122,10 +126,10 @@ public final class Attachment implements Closeable {
     this.lock = lock;
     this.env = env;
     var self = new AttachLock.Client(identity(), hostName());
-    NodeSearch.Found<NbdDevice> found = connect(self);
+    UsableNodeFinder.Found<NbdDevice> found = connect(self);
     firstConnection = found.connection();
     geometry =
-        new Geometry(
+        new AttachedDeviceGeometry(
             firstConnection.sizeBytes(),
             firstConnection.blockSizes().minimum(),
             firstConnection.features().contains(DeviceFeature.DISCARD_ZEROES));
@@ -229,7 +233,7 @@ public final class Attachment implements Closeable {
       AttachedArray attached = found.get();
       String advice = SEE_LIST;
       if (at.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
-        String directory = ShellWord.of(at.get().toString());
+        String directory = ShellQuoter.of(at.get().toString());
         advice = "to mount it: mount %s %s".formatted(attached.device().get(), directory);
       }
       throw attachedAlready(name, advice);
@@ -241,11 +245,11 @@ public final class Attachment implements Closeable {
         ExitCode.FAILED, "%s: this host has it attached already; %s".formatted(name, advice));
   }
 
-  private NodeSearch.Found<NbdDevice> connect(AttachLock.Client self) throws IOException {
+  private UsableNodeFinder.Found<NbdDevice> connect(AttachLock.Client self) throws IOException {
     String told = "";
     while (true) {
       try {
-        return NodeSearch.attach(request.nodes(), request.tls(), self, env);
+        return UsableNodeFinder.attach(request.nodes(), request.tls(), self, env);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         throw new InterruptedIOException("interrupted while connecting to a node");
@@ -334,8 +338,11 @@ public final class Attachment implements Closeable {
     Files.deleteIfExists(AttachedArray.link(name));
     Files.createSymbolicLink(AttachedArray.link(name), disk);
     writebackSocket =
-        WritebackSocket.listen(
-            directory.resolve(WritebackSocket.NAME), this::writeBack, this::watchProgress, env);
+        WritebackRequestSocket.listen(
+            directory.resolve(WritebackRequestSocket.NAME),
+            this::writeBack,
+            this::watchProgress,
+            env);
     watch =
         Optional.of(
             env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
@@ -350,7 +357,7 @@ public final class Attachment implements Closeable {
       if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
         deviceEnded();
       }
-      List<Path> swap = SwapAreas.on(disk);
+      List<Path> swap = ActiveSwapDetector.on(disk);
       for (Path area : swap) {
         if (!reportedSwap.contains(area)) {
           LOG.log(
@@ -358,7 +365,7 @@ public final class Attachment implements Closeable {
               "{0}: swap space on an array can deadlock this host, because serving the array needs"
                   + " memory; run swapoff {1}",
               request.array(),
-              ShellWord.of(area.toString()));
+              ShellQuoter.of(area.toString()));
         }
       }
       reportedSwap = swap;
@@ -370,15 +377,14 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called, so that servers that are stopping wait for the detach.
+   * Announces that {@link #close} is about to be called, so that servers that are stopping wait for
+   * the detach.
    */
   public void announceDetach() {
     detachAnnounced = true;
   }
 
-  /**
-   * Returns a check that reports whether a writeback that starts now is still making progress.
-   */
+  /** Returns a check that reports whether a writeback that starts now is still making progress. */
   public BooleanSupplier watchProgress() {
     var progress = new WritebackProgress(env.millis());
     return () -> {
@@ -388,7 +394,8 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Writes back cached data for a server that is about to stop. If the array is about to be detached, this method also waits for the detach, because unmounting writes to the array.
+   * Writes back cached data for a server that is about to stop. If the array is about to be
+   * detached, this method also waits for the detach, because unmounting writes to the array.
    */
   private void writeBack() {
     long deadline = env.millis() + USERS_TIMEOUT.toMillis();
@@ -427,7 +434,9 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Grows the device after the array has grown. The device never shrinks, because a file system would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond the new end instead.
+   * Grows the device after the array has grown. The device never shrinks, because a file system
+   * would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond
+   * the new end instead.
    */
   private void grow(long now) {
     if (!lifecycleLock.tryLock()) {
@@ -453,7 +462,9 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Handles the disconnection of the device by another program. The device returns errors from now on, as if this process had been killed, so this process exits. Attaching the array again creates a new device.
+   * Handles the disconnection of the device by another program. The device returns errors from now
+   * on, as if this process had been killed, so this process exits. Attaching the array again
+   * creates a new device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {
@@ -483,7 +494,8 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Verifies that the device contains a file system. The error message suggests creating a file system only if blkid recognizes nothing on the device.
+   * Verifies that the device contains a file system. The error message suggests creating a file
+   * system only if blkid recognizes nothing on the device.
    */
   private void checkFileSystem(String disk) throws IOException {
     HostProgram.ExitResult found = HostProgram.runUnchecked("blkid", "-p", "-o", "export", disk);
@@ -533,7 +545,8 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. Their absence signals that no data was lost. Later state changes are not written to the state file.
+   * Deletes the attachment's files. Their absence signals that no data was lost. Later state
+   * changes are not written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;

@@ -14,7 +14,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Finds the problems of this host's attachments. Attachments run in separate processes, so the node reads their state files.
+ * Finds the problems of this host's attachments. Attachments run in separate processes, so the node
+ * reads their state files.
  */
 public final class AttachmentProblems {
   private AttachmentProblems() {}
@@ -30,7 +31,9 @@ public final class AttachmentProblems {
   }
 
   /**
-   * Returns the attachment problems that the given node reports. The host's main node reports all attachments, because an attachment can be waiting while no node runs its array. Any other node reports only the attachments of its own arrays.
+   * Returns the attachment problems that the given node reports. The host's main node reports all
+   * attachments, because an attachment can be waiting while no node runs its array. Any other node
+   * reports only the attachments of its own arrays.
    */
   static List<Problem> find(
       List<AttachmentStatus> attachments,

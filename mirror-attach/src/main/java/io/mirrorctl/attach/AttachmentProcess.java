@@ -27,7 +27,8 @@ public final class AttachmentProcess {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * The JVM options of the supervisor. The options select the FORK launch mechanism because, by default, Java starts processes through a helper program that an upgrade may replace.
+   * The JVM options of the supervisor. The options select the FORK launch mechanism because, by
+   * default, Java starts processes through a helper program that an upgrade may replace.
    */
   private static final List<String> SUPERVISOR_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");
@@ -48,7 +49,7 @@ public final class AttachmentProcess {
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
     // The new process inherits the I/O flusher flag of this thread.
-    boolean _ = IoFlusher.markCurrentThread();
+    boolean _ = IoFlusherThreadFlag.markCurrentThread();
     try {
       Process process =
           HostProgram.builder(command(request))
@@ -92,7 +93,8 @@ public final class AttachmentProcess {
   }
 
   /**
-   * Returns the JVM options for a process of an attachment, followed by the options that the user has set.
+   * Returns the JVM options for a process of an attachment, followed by the options that the user
+   * has set.
    */
   static List<String> javaOptions(List<String> specific) {
     List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL, "-Xlog:disable"));

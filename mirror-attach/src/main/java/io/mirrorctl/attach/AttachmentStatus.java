@@ -14,15 +14,11 @@ import java.util.List;
  * @param detail the reason for the state; empty if there is none
  */
 public record AttachmentStatus(String array, State state, Instant since, String detail) {
-  /**
-   * The states of an attachment, which determine what happens to the requests of its device.
-   */
+  /** The states of an attachment, which determine what happens to the requests of its device. */
   public enum State {
     /** Requests are served. */
     SERVING,
-    /**
-     * Requests are served by the previous version, because the installed version did not start.
-     */
+    /** Requests are served by the previous version, because the installed version did not start. */
     RELOAD_FAILED,
     /** Requests wait because no node serves the array. */
     WAITING_FOR_NODE,
@@ -43,7 +39,8 @@ public record AttachmentStatus(String array, State state, Instant since, String 
   }
 
   /**
-   * Lists this host's attachments without accessing their devices. For users other than root, the list is empty.
+   * Lists this host's attachments without accessing their devices. For users other than root, the
+   * list is empty.
    */
   public static List<AttachmentStatus> ofThisHost() throws IOException {
     List<AttachmentStatus> all = new ArrayList<>();

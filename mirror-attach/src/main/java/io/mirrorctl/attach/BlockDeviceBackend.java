@@ -1,9 +1,9 @@
 package io.mirrorctl.attach;
 
 import com.google.common.collect.Iterables;
+import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.FuseChannel;
-import io.mirrorctl.attach.worker.Geometry;
-import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
@@ -25,9 +25,10 @@ public enum BlockDeviceBackend {
   /** The kernel's NBD client. */
   NBD {
     @Override
-    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
-      List<KernelFile> sockets = KernelFile.socketPair();
-      try (KernelFile kernelEnd = sockets.getFirst()) {
+    Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+        throws IOException {
+      List<NativeFileDescriptor> sockets = NativeFileDescriptor.socketPair();
+      try (NativeFileDescriptor kernelEnd = sockets.getFirst()) {
         server.serve(sockets.getLast());
         Path device = KernelNbd.connect(kernelEnd, geometry);
         try {
@@ -100,7 +101,8 @@ public enum BlockDeviceBackend {
     private static final String NOWHERE = "/";
 
     @Override
-    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
+    Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+        throws IOException {
       // Remove anything that a process killed at this point has left behind.
       disconnect(directory, Optional.empty(), true, env);
       boolean done = false;
@@ -159,7 +161,7 @@ public enum BlockDeviceBackend {
         release(loop);
         if (!force) {
           String array = directory.getFileName().toString();
-          FileUsers.awaitFree(array, loop, () -> isOver(file, loop), env);
+          OpenFileProcessFinder.awaitFree(array, loop, () -> isOver(file, loop), env);
         }
       }
       if (MountPoint.exists(file)) {
@@ -237,7 +239,7 @@ public enum BlockDeviceBackend {
   /** Serves the requests of a new device. */
   interface Server {
     /** Takes ownership of the descriptor on which the requests arrive. */
-    void serve(KernelFile requests) throws IOException;
+    void serve(NativeFileDescriptor requests) throws IOException;
   }
 
   /** Returns whether a device still belongs to the attachment with this directory. */
@@ -254,7 +256,8 @@ public enum BlockDeviceBackend {
   }
 
   /** Creates the device and returns its path. */
-  abstract Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException;
+  abstract Path make(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
+      throws IOException;
 
   /**
    * Grows the device to the new size of the array, even while it is mounted.
@@ -274,7 +277,9 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device, even if a process still holds the descriptor on which the requests arrive. Such a process may be stopped, or may itself be waiting for the device.
+   * Fails all current and future requests of the device, even if a process still holds the
+   * descriptor on which the requests arrive. Such a process may be stopped, or may itself be
+   * waiting for the device.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 

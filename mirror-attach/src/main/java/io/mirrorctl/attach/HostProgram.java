@@ -12,7 +12,8 @@ import java.util.stream.Stream;
 /** Runs external programs on this host and waits for them to exit. */
 public final class HostProgram {
   /**
-   * The directories that contain system administration programs. These directories are searched even if the caller's PATH omits them.
+   * The directories that contain system administration programs. These directories are searched
+   * even if the caller's PATH omits them.
    */
   private static final String SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 

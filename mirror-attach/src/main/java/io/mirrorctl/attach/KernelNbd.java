@@ -3,8 +3,8 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import com.google.common.base.CharMatcher;
-import io.mirrorctl.attach.worker.Geometry;
-import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
 import java.lang.foreign.Arena;
@@ -43,7 +43,8 @@ final class KernelNbd {
   private KernelNbd() {}
 
   /** Creates a device that sends its requests to a socket. The kernel picks a free device. */
-  static Path connect(KernelFile requests, Geometry geometry) throws IOException {
+  static Path connect(NativeFileDescriptor requests, AttachedDeviceGeometry geometry)
+      throws IOException {
     // FUA is not offered, so the kernel emulates a FUA write with a write and a flush.
     int flags =
         Nbd.FLAG_HAS_FLAGS
@@ -60,14 +61,14 @@ final class KernelNbd {
             .put(number(SERVER_FLAGS, flags))
             .put(attribute(SOCKETS, attribute(SOCKET_ITEM, descriptor)))
             .flip();
-    try (KernelFile socket = KernelFile.netlink(NETLINK_GENERIC)) {
+    try (NativeFileDescriptor socket = NativeFileDescriptor.netlink(NETLINK_GENERIC)) {
       return Path.of(
           "/dev/nbd"
               + find(ask(socket, family(socket), REQUEST, CONNECT, settings), INDEX).getInt());
     }
   }
 
-  private static short family(KernelFile socket) throws IOException {
+  private static short family(NativeFileDescriptor socket) throws IOException {
     ByteBuffer name = attribute(FAMILY_NAME, ByteBuffer.wrap("nbd\0".getBytes(US_ASCII)));
     return find(ask(socket, CONTROLLER, REQUEST, GET_FAMILY, name), FAMILY_ID).getShort();
   }
@@ -79,7 +80,7 @@ final class KernelNbd {
   /** Changes the size of a device, even while it is in use. */
   static void resize(Path device, long bytes) throws IOException {
     int index = Integer.parseInt(CharMatcher.inRange('0', '9').retainFrom(device.toString()));
-    try (KernelFile socket = KernelFile.netlink(NETLINK_GENERIC)) {
+    try (NativeFileDescriptor socket = NativeFileDescriptor.netlink(NETLINK_GENERIC)) {
       short family = family(socket);
       ByteBuffer changes =
           buffer(20)
@@ -102,7 +103,7 @@ final class KernelNbd {
 
   /** Sends a netlink request and returns the attributes of the reply. */
   private static ByteBuffer ask(
-      KernelFile socket, short type, short flags, byte command, ByteBuffer attributes)
+      NativeFileDescriptor socket, short type, short flags, byte command, ByteBuffer attributes)
       throws IOException {
     int length = HEADER_BYTES + GENERIC_HEADER_BYTES + attributes.remaining();
     try (Arena arena = Arena.ofConfined()) {

@@ -16,7 +16,9 @@ public final class LocalAttachments {
   private LocalAttachments() {}
 
   /**
-   * Waits until every attachment on this host has written back its cached data or has stalled. All attachments are asked, because an attachment can depend on this process without being connected to it: through a disk, an embedded ZooKeeper, or as its next failover path.
+   * Waits until every attachment on this host has written back its cached data or has stalled. All
+   * attachments are asked, because an attachment can depend on this process without being connected
+   * to it: through a disk, an embedded ZooKeeper, or as its next failover path.
    */
   public static void awaitWriteback(Env env) {
     List<String> names;
@@ -33,13 +35,13 @@ public final class LocalAttachments {
   }
 
   private static void awaitWriteback(String name, Env env) {
-    Path socket = AttachedArray.directory(name).resolve(WritebackSocket.NAME);
+    Path socket = AttachedArray.directory(name).resolve(WritebackRequestSocket.NAME);
     try {
       if (AttachedArray.find(name).isEmpty()) {
         return;
       }
       LOG.log(Level.INFO, "{0}: waiting for the attachment to write back its data", name);
-      if (!WritebackSocket.request(socket, HEARTBEAT_TIMEOUT, env)) {
+      if (!WritebackRequestSocket.request(socket, HEARTBEAT_TIMEOUT, env)) {
         LOG.log(
             Level.WARNING,
             "{0}: the attachment does not respond and may hold unwritten data; start this server"

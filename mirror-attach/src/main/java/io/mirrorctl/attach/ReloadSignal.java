@@ -10,7 +10,8 @@ final class ReloadSignal {
   private ReloadSignal() {}
 
   /**
-   * Installs an action that runs on a new thread for each SIGHUP. The action replaces any previous action.
+   * Installs an action that runs on a new thread for each SIGHUP. The action replaces any previous
+   * action.
    */
   static void handle(Runnable action) {
     try {

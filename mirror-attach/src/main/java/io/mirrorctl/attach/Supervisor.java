@@ -4,7 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.attach.worker.ControlChannel;
-import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Backoff;
@@ -21,9 +21,12 @@ import org.jspecify.annotations.Nullable;
 /**
  * Keeps one worker process running for an attached device.
  *
- * <p>The supervisor process holds the descriptor on which the kernel sends requests, so requests wait while there is no worker. The descriptor is the supervisor's standard input, because Java passes only the standard streams to a child process.
+ * <p>The supervisor process holds the descriptor on which the kernel sends requests, so requests
+ * wait while there is no worker. The descriptor is the supervisor's standard input, because Java
+ * passes only the standard streams to a child process.
  *
- * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new worker first, so an installed version that fails to start never interrupts the device.
+ * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new
+ * worker first, so an installed version that fails to start never interrupts the device.
  *
  * <p>Threading: any thread.
  */
@@ -61,9 +64,7 @@ final class Supervisor implements Closeable {
 
   private volatile @Nullable WorkerProcess current;
 
-  /**
-   * A new worker that a reload has started and that waits for the current worker to exit.
-   */
+  /** A new worker that a reload has started and that waits for the current worker to exit. */
   @GuardedBy("this")
   private @Nullable WorkerProcess standby;
 
@@ -80,8 +81,8 @@ final class Supervisor implements Closeable {
    *
    * @param beforeServing runs when the worker is ready to connect to a node
    */
-  void start(KernelFile kernel, Runnable beforeServing) throws IOException {
-    kernel.moveTo(KernelFile.STANDARD_INPUT);
+  void start(NativeFileDescriptor kernel, Runnable beforeServing) throws IOException {
+    kernel.moveTo(NativeFileDescriptor.STANDARD_INPUT);
     try {
       current = startWorker(WorkerProcess.installedCommand(socket));
       beforeServing.run();
@@ -89,7 +90,7 @@ final class Supervisor implements Closeable {
       boolean _ = Await.joined(firstReport);
     } catch (IOException e) {
       close();
-      throw new IOException("the worker process does not start: " + e.getMessage(), e);
+      throw new IOException("the worker process failed to start: " + e.getMessage(), e);
     }
   }
 
@@ -140,7 +141,9 @@ final class Supervisor implements Closeable {
   }
 
   /**
-   * Starts a replacement worker. Alternates between the last worker's version and the installed version until a worker starts.
+   * Starts a replacement worker. Alternates between the last worker's version and the installed
+   * version until a worker starts.
+   *
    * @return the delay before the next restart
    */
   private Duration replaceWorker(Duration firstDelay) throws InterruptedException {
@@ -153,7 +156,7 @@ final class Supervisor implements Closeable {
         prepareStandby(
             installed ? WorkerProcess.installedCommand(socket) : currentWorker().command());
       } catch (IOException | OutOfMemoryError e) {
-        state.restarting("the worker process does not start: " + e.getMessage());
+        state.restarting("the worker process failed to start: " + e.getMessage());
       }
     }
     return delay;
@@ -184,9 +187,7 @@ final class Supervisor implements Closeable {
     firstReport.complete(true);
   }
 
-  /**
-   * Replaces the current worker with a worker of the installed version, if that version starts.
-   */
+  /** Replaces the current worker with a worker of the installed version, if that version starts. */
   synchronized void reload() {
     if (!firstReport.isDone() || finished.isDone()) {
       return;
@@ -223,6 +224,6 @@ final class Supervisor implements Closeable {
         current.close();
       }
     } while (promoteStandby());
-    KernelFile.open(Path.of("/dev/null")).moveTo(KernelFile.STANDARD_INPUT);
+    NativeFileDescriptor.open(Path.of("/dev/null")).moveTo(NativeFileDescriptor.STANDARD_INPUT);
   }
 }

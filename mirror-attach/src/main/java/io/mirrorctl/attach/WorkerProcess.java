@@ -26,14 +26,16 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /**
- * The supervisor's handle for a worker process. The worker inherits the supervisor's standard input.
+ * The supervisor's handle for a worker process. The worker inherits the supervisor's standard
+ * input.
  */
 final class WorkerProcess {
   /** The name of the socket in the attachment's directory to which a new worker connects. */
   static final String SOCKET = "ctl";
 
   /**
-   * How long a worker may take to start. The timeout is long because, in a source checkout, the launcher may have to build the program first.
+   * How long a worker may take to start. The timeout is long because, in a source checkout, the
+   * launcher may have to build the program first.
    */
   private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
@@ -58,7 +60,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Returns the command that starts a worker. The command runs whichever version is installed when it is executed.
+   * Returns the command that starts a worker. The command runs whichever version is installed when
+   * it is executed.
    */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
@@ -70,7 +73,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Starts a worker and waits until it is ready. The worker handles no request before {@link #serve} is called.
+   * Starts a worker and waits until it is ready. The worker handles no request before {@link
+   * #serve} is called.
    */
   static WorkerProcess start(List<String> command, Path socket, WorkerConfig config, Env env)
       throws IOException {
@@ -144,7 +148,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Lets the worker serve requests, and passes on its reports until it exits. Returns the worker's exit status.
+   * Lets the worker serve requests, and passes on its reports until it exits. Returns the worker's
+   * exit status.
    */
   int serve(
       int preferredNode,

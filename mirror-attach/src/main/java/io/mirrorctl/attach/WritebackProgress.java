@@ -9,7 +9,8 @@ import java.time.Duration;
  */
 final class WritebackProgress {
   /**
-   * The time without progress after which a writeback counts as stalled. The timeout is long, because a single flush shows no progress until it completes.
+   * The time without progress after which a writeback counts as stalled. The timeout is long,
+   * because a single flush shows no progress until it completes.
    */
   private static final Duration STALL_TIMEOUT = Duration.ofMinutes(2);
 

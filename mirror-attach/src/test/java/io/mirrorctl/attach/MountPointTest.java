@@ -2,7 +2,7 @@ package io.mirrorctl.attach;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -16,7 +16,7 @@ class MountPointTest {
 
   @BeforeEach
   void needRoot() {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
   }
 
   @Test

@@ -2,7 +2,7 @@ package io.mirrorctl.attach;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Checks how long a stopping server waits for an attachment. */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class WritebackTest {
   @TempDir Path directory;
 
@@ -26,9 +26,9 @@ class WritebackTest {
     var writeback = new CompletableFuture<Void>();
     var checks = new AtomicInteger();
     try (var _ =
-        WritebackSocket.listen(
+        WritebackRequestSocket.listen(
             socket, writeback::join, () -> () -> checks.incrementAndGet() < 2, Env.system())) {
-      assertThat(WritebackSocket.request(socket, GiveUp.AFTER, Env.system())).isTrue();
+      assertThat(WritebackRequestSocket.request(socket, TestTimeout.AFTER, Env.system())).isTrue();
       assertThat(checks).hasValue(2);
     } finally {
       writeback.complete(null);
@@ -41,7 +41,8 @@ class WritebackTest {
     try (var frozen = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       frozen.bind(UnixDomainSocketAddress.of(socket));
 
-      assertThat(WritebackSocket.request(socket, Duration.ofMillis(10), Env.system())).isFalse();
+      assertThat(WritebackRequestSocket.request(socket, Duration.ofMillis(10), Env.system()))
+          .isFalse();
     }
   }
 

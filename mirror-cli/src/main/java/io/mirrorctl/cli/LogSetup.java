@@ -11,9 +11,13 @@ import ch.qos.logback.core.spi.ContextAwareBase;
 import io.mirrorctl.node.daemon.events.EventFeed;
 
 /**
- * The Logback configuration of mirrorctl. The log goes to standard error. The minimum level is read from the system property {@value #LEVEL_PROPERTY} when the first logger is created. {@link Main} sets that property. If the property is not set, the process belongs to another application, whose logging is left unchanged.
+ * The Logback configuration of mirrorctl. The log goes to standard error. The minimum level is read
+ * from the system property {@value #LEVEL_PROPERTY} when the first logger is created. {@link Main}
+ * sets that property. If the property is not set, the process belongs to another application, whose
+ * logging is left unchanged.
  *
- * <p>Logback finds this class as a service. The configuration is in code because parsing a file would add about 40 ms to every short command.
+ * <p>Logback finds this class as a service. The configuration is in code because parsing a file
+ * would add about 40 ms to every short command.
  */
 public final class LogSetup extends ContextAwareBase implements Configurator {
   /**
@@ -51,7 +55,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     root.addAppender(appender);
     if (level.isEmpty()) {
       context.getLogger(EventFeed.INCIDENT_LOG).setLevel(Level.INFO);
-      context.getLogger("io.mirrorctl.dlm.cluster.Takeover").setLevel(Level.INFO);
+      context.getLogger("io.mirrorctl.dlm.cluster.DeadNodeTakeover").setLevel(Level.INFO);
     }
     if (root.getLevel() == Level.WARN) {
       // mirrorctl has its own messages for what these libraries warn about, such as a lost

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli;
 
-import io.mirrorctl.attach.IoFlusher;
+import io.mirrorctl.attach.IoFlusherThreadFlag;
 import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
@@ -15,7 +15,7 @@ public final class Main {
 
   public static void main(String[] args) {
     if (servesWriteback(List.of(args))) {
-      IoFlusher.markProcess(); // This call may restart the JVM, so it comes first.
+      IoFlusherThreadFlag.markProcess(); // This call may restart the JVM, so it comes first.
     }
     OutOfMemoryExit.prepare();
     LogSetup.takeOver();
@@ -32,7 +32,8 @@ public final class Main {
   }
 
   /**
-   * Returns whether the kernel's writeback of dirty pages may depend on the process that runs this command.
+   * Returns whether the kernel's writeback of dirty pages may depend on the process that runs this
+   * command.
    */
   static boolean servesWriteback(List<String> args) {
     return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {

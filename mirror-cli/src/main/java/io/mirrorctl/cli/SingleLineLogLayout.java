@@ -5,12 +5,14 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.StackTraceElementProxy;
 import ch.qos.logback.core.LayoutBase;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 
 /**
- * A log layout that prints each message on one line, regardless of the characters in the names of disks, arrays and nodes. Characters that could start a new line or control a terminal are escaped. Stack traces follow on separate lines.
+ * A log layout that prints each message on one line, regardless of the characters in the names of
+ * disks, arrays and nodes. Characters that could start a new line or control a terminal are
+ * escaped. Stack traces follow on separate lines.
  */
 final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
   private static final DateTimeFormatter TIME =
@@ -28,7 +30,7 @@ final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
     text.append(TIME.format(event.getInstant()))
         .append(" %-5s ".formatted(event.getLevel()))
         .append(showSource ? logger.substring(logger.lastIndexOf('.') + 1) + ": " : "")
-        .append(PlainText.of(event.getFormattedMessage()))
+        .append(TerminalTextEscaper.of(event.getFormattedMessage()))
         .append('\n');
     if (event.getThrowableProxy() != null) {
       append(text, "", event.getThrowableProxy());
@@ -39,7 +41,7 @@ final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
   private static void append(StringBuilder text, String relation, IThrowableProxy thrown) {
     text.append(relation).append(thrown.getClassName());
     if (thrown.getMessage() != null) {
-      text.append(": ").append(PlainText.of(thrown.getMessage()));
+      text.append(": ").append(TerminalTextEscaper.of(thrown.getMessage()));
     }
     text.append('\n');
     if (thrown.isCyclic()) {

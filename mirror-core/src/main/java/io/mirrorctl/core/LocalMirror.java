@@ -37,8 +37,8 @@ import java.util.Optional;
  * through the C library.
  */
 public final class LocalMirror implements Mirror {
-  private static final JavaAdvice ASSEMBLY_ADVICE =
-      new JavaAdvice(
+  private static final ApiErrorMessageRewriter ASSEMBLY_ADVICE =
+      new ApiErrorMessageRewriter(
           Map.of(
               "--run",
               "LocalMirror.openDegraded",
@@ -62,10 +62,15 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link NewArray#withSizeBytes} specifies a size, the disks are created as sparse files. This method never overwrites existing data. An existing array keeps its size and other settings.
+   * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link
+   * NewArray#withSizeBytes} specifies a size, the disks are created as sparse files. This method
+   * never overwrites existing data. An existing array keeps its size and other settings.
    *
-   * <p>A disk is blank if it contains only zeroes. To verify that a disk is blank, this method reads at most 16 GiB of it, not counting holes in files. Use {@link #create} for larger disks.
-   * @throws ArrayException if a missing member has not been recorded as failed, or if the disks hold another array or other data
+   * <p>A disk is blank if it contains only zeroes. To verify that a disk is blank, this method
+   * reads at most 16 GiB of it, not counting holes in files. Use {@link #create} for larger disks.
+   *
+   * @throws ArrayException if a missing member has not been recorded as failed, or if the disks
+   *     hold another array or other data
    * @throws IllegalArgumentException if {@link NewArray#withForce} is set
    */
   public static LocalMirror open(NewArray wanted) throws IOException {
@@ -78,7 +83,7 @@ public final class LocalMirror implements Mirror {
         !wanted.force(),
         "LocalMirror.open never overwrites data; remove NewArray.withForce(), or call LocalMirror.create");
     List<Path> disks = pathsOf(wanted);
-    DiskSurvey survey = DiskSurvey.of(wanted.name(), disks);
+    DiskInspectionResult survey = DiskInspectionResult.of(wanted.name(), disks);
     if (!survey.members().isEmpty()) {
       return assemblePaths(wanted.name(), survey.members(), options, survey.problems());
     }
@@ -87,7 +92,7 @@ public final class LocalMirror implements Mirror {
     }
     if (survey.allBlank()) {
       for (Path disk : disks) {
-        DiskSurvey.checkEmpty(disk, MAX_VERIFIED_BYTES);
+        DiskInspectionResult.checkEmpty(disk, MAX_VERIFIED_BYTES);
       }
       return create(wanted, options);
     }
@@ -101,14 +106,18 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Works like {@link #open(NewArray)}, but starts the array even if some members are missing, blank or unreadable. Such disks are left unchanged. Writes that reached only the excluded members are not visible.
+   * Works like {@link #open(NewArray)}, but starts the array even if some members are missing,
+   * blank or unreadable. Such disks are left unchanged. Writes that reached only the excluded
+   * members are not visible.
    */
   public static LocalMirror openDegraded(NewArray wanted) throws IOException {
     return open(wanted, ArrayOptions.DEFAULT.withRun(true));
   }
 
   /**
-   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev, except in /dev/shm, do not qualify, because a file that replaced a missing device would exist only in memory.
+   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev,
+   * except in /dev/shm, do not qualify, because a file that replaced a missing device would exist
+   * only in memory.
    */
   private static boolean isNewFile(Path disk) {
     Path path = disk.toAbsolutePath().normalize();
@@ -168,7 +177,7 @@ public final class LocalMirror implements Mirror {
       ArrayCreation.plan(wanted.on(devices, Optional.empty()), Env.system()).overwrite();
     } catch (ArrayException e) {
       closeAll(devices, e);
-      throw JavaAdvice.CREATE.rewrite(e);
+      throw ApiErrorMessageRewriter.CREATE.rewrite(e);
     } catch (IOException | RuntimeException | Error e) {
       closeAll(devices, e);
       throw e;
@@ -213,7 +222,9 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Assembles an array from open devices. The command line also uses this method, so error messages name command-line flags. The flags correspond to the components of {@link ArrayOptions}.
+   * Assembles an array from open devices. The command line also uses this method, so error messages
+   * name command-line flags. The flags correspond to the components of {@link ArrayOptions}.
+   *
    * @param name the name of the array in messages
    * @param devices the members, which are closed with the array or when this method fails
    */
@@ -255,7 +266,8 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Returns a new channel at position 0. Closing the channel flushes its writes and leaves the array open.
+   * Returns a new channel at position 0. Closing the channel flushes its writes and leaves the
+   * array open.
    */
   public DeviceChannel channel() {
     return DeviceChannel.of(unaligned);
@@ -273,7 +285,8 @@ public final class LocalMirror implements Mirror {
       array.members().add(added, false);
     } catch (ArrayException e) {
       closeAll(List.of(added), e);
-      throw new JavaAdvice(Map.of("--force", "array().members().add(device, true)")).rewrite(e);
+      throw new ApiErrorMessageRewriter(Map.of("--force", "array().members().add(device, true)"))
+          .rewrite(e);
     } catch (IOException | RuntimeException e) {
       closeAll(List.of(added), e);
       throw e;

@@ -6,9 +6,7 @@ import io.mirrorctl.core.resync.SyncThread;
 import java.io.Closeable;
 import java.io.IOException;
 
-/**
- * An array that this process is using, alone or with other nodes. All methods are thread-safe.
- */
+/** An array that this process is using, alone or with other nodes. All methods are thread-safe. */
 public interface Mirror extends Closeable {
 
   /** Returns the interface for status queries and disk management. */

@@ -61,7 +61,7 @@ public record PlantedBug(String name, List<Patch> patches) {
     assertThat(new PlantedClasses(this).failuresOf(test))
         .as("failures of %s with the planted bug \"%s\"", test, name)
         .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);
-    Detections.report(this, test);
+    PlantedBugDetectionTable.report(this, test);
   }
 
   /** Returns the files that the bug modifies. */

@@ -2,7 +2,7 @@ package io.mirrorctl.planted;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.planted.Detections.Run;
+import io.mirrorctl.planted.PlantedBugDetectionTable.Run;
 import java.io.IOException;
 import java.util.Arrays;
 import java.util.List;
@@ -45,7 +45,7 @@ public record SeedSearch(
               && (symptoms.length == 0 || Arrays.stream(symptoms).anyMatch(violation::contains));
         };
     Optional<Run> recorded =
-        Detections.recordedRun(bug).filter(run -> profiles.contains(run.profile()));
+        PlantedBugDetectionTable.recordedRun(bug).filter(run -> profiles.contains(run.profile()));
     List<String> searched = recorded.map(run -> List.of(run.profile())).orElse(profiles);
     Run found =
         recorded
@@ -60,7 +60,7 @@ public record SeedSearch(
             simulation.getDeclaredConstructor().newInstance().apply(found.profile(), found.seed()))
         .as("violation in %s without the planted bug", found)
         .isNull();
-    Detections.report(bug, found);
+    PlantedBugDetectionTable.report(bug, found);
   }
 
   private Optional<Run> first(List<String> searched, Predicate<Run> detects) {

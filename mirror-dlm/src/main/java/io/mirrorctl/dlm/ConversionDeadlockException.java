@@ -4,7 +4,9 @@ import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 
 /**
- * Thrown when a lock conversion would deadlock. The conversion would have to wait behind an earlier request, and that request is waiting for the converting handle. An example is two readers that both upgrade. The handle keeps its mode.
+ * Thrown when a lock conversion would deadlock. The conversion would have to wait behind an earlier
+ * request, and that request is waiting for the converting handle. An example is two readers that
+ * both upgrade. The handle keeps its mode.
  */
 public final class ConversionDeadlockException extends IOException {
   private static final long serialVersionUID = 1;

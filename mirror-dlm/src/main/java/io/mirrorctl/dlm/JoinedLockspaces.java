@@ -11,7 +11,9 @@ import java.util.concurrent.Future;
 import java.util.function.Supplier;
 
 /**
- * The lockspaces that one node has joined, at most one per name. If a node joined the same name twice, the other nodes would treat both memberships as one lock owner, and both could be granted EX.
+ * The lockspaces that one node has joined, at most one per name. If a node joined the same name
+ * twice, the other nodes would treat both memberships as one lock owner, and both could be granted
+ * EX.
  *
  * <p>Threading: thread-safe.
  */

@@ -24,11 +24,17 @@ import org.jspecify.annotations.Nullable;
 /**
  * The holders of one lock name within a process, and the requests that wait for the lock.
  *
- * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and the mode of the {@link NodeLock} includes the mode of every local holder. After every event, {@link #advance} first downgrades the {@link NodeLock} to the mode that the holders need, and then submits the next request. The same downgrade releases a grant that arrives after its request was withdrawn.
+ * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
+ * the mode of the {@link NodeLock} includes the mode of every local holder. After every event,
+ * {@link #advance} first downgrades the {@link NodeLock} to the mode that the holders need, and
+ * then submits the next request. The same downgrade releases a grant that arrives after its request
+ * was withdrawn.
  *
- * <p>A new request queues behind other processes even if this process already has a sufficient mode, so that local threads cannot starve other processes.
+ * <p>A new request queues behind other processes even if this process already has a sufficient
+ * mode, so that local threads cannot starve other processes.
  *
- * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs application code.
+ * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs
+ * application code.
  */
 final class LocalLockQueue {
   private static final Duration DEFERRAL = Duration.ofMillis(100);
@@ -40,21 +46,23 @@ final class LocalLockQueue {
   private final Set<LockHandle> holders = new HashSet<>();
 
   /** Conversions, value updates and NL requests, which overtake the waiting requests. */
-  private final Deque<LocalRequest> priority = new ArrayDeque<>();
+  private final Deque<LocalLockRequest> priority = new ArrayDeque<>();
 
-  private final Deque<LocalRequest> waiting = new ArrayDeque<>();
-  private final ReadRetention retention = new ReadRetention();
+  private final Deque<LocalLockRequest> waiting = new ArrayDeque<>();
+  private final ReadLockCache retention = new ReadLockCache();
   private CompletableFuture<Void> settled = CompletableFuture.completedFuture(null);
   private LockMode nodeMode = LockMode.NL;
   private @Nullable CompletableFuture<LockOutcome> operation;
 
   /**
-   * The request that the operation in progress has submitted, or null if the operation is a release or has been cancelled.
+   * The request that the operation in progress has submitted, or null if the operation is a release
+   * or has been cancelled.
    */
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that would deadlock now, because another process is waiting for this node to lower its mode. The request is retried later.
+   * A request that would deadlock now, because another process is waiting for this node to lower
+   * its mode. The request is retried later.
    */
   private @Nullable LockRequest deferred;
 
@@ -71,7 +79,7 @@ final class LocalLockQueue {
   }
 
   /** Queues the first request of a handle. Returns false if this queue is no longer in use. */
-  synchronized boolean offer(LocalRequest request) {
+  synchronized boolean offer(LocalLockRequest request) {
     if (ended) {
       return false;
     }
@@ -83,7 +91,7 @@ final class LocalLockQueue {
   }
 
   /** Queues a holder's conversion or value update. */
-  synchronized void change(LocalRequest request) throws LockLostException {
+  synchronized void change(LocalLockRequest request) throws LockLostException {
     LockHandle handle = request.handle;
     handle.checkHeld();
     checkState(
@@ -107,7 +115,7 @@ final class LocalLockQueue {
 
   synchronized CompletableFuture<Void> release(LockHandle handle) {
     holders.remove(handle);
-    for (LocalRequest request : requests()) {
+    for (LocalLockRequest request : requests()) {
       if (request.handle == handle) {
         fail(request, new IllegalStateException("the handle of lock %s is closed".formatted(name)));
       }
@@ -116,40 +124,41 @@ final class LocalLockQueue {
     return settled;
   }
 
-  /**
-   * Removes a request. Returns false if the request already has an outcome.
-   */
-  synchronized boolean withdraw(LocalRequest request) {
+  /** Removes a request. Returns false if the request already has an outcome. */
+  synchronized boolean withdraw(LocalLockRequest request) {
     boolean withdrawn = finish(request, false);
     advance();
     return withdrawn;
   }
 
   /**
-   * Marks a request whose timeout has passed as expired. An expired request is granted only if the lock is free, and is withdrawn otherwise.
+   * Marks a request whose timeout has passed as expired. An expired request is granted only if the
+   * lock is free, and is withdrawn otherwise.
    */
-  synchronized void expire(LocalRequest request) {
+  synchronized void expire(LocalLockRequest request) {
     request.expired = true;
     advance();
   }
 
   /**
-   * Returns a future that completes when all earlier releases and withdrawals are visible to other processes.
+   * Returns a future that completes when all earlier releases and withdrawals are visible to other
+   * processes.
    */
   synchronized CompletableFuture<Void> settled() {
     return settled;
   }
 
-  synchronized boolean conflictsLocally(LocalRequest request) {
+  synchronized boolean conflictsLocally(LocalLockRequest request) {
     return holders.stream().anyMatch(holder -> blocks(holder, request));
   }
 
   /**
-   * Notifies the holders that the lock has been lost. The holders continue to exclude other threads until their handles are closed.
+   * Notifies the holders that the lock has been lost. The holders continue to exclude other threads
+   * until their handles are closed.
    */
   synchronized void loseHolders(String reason) {
     holders.forEach(holder -> holder.lose(reason));
-    for (LocalRequest request : requests()) {
+    for (LocalLockRequest request : requests()) {
       if (holders.contains(request.handle)) {
         fail(request, new LockLostException(name, reason));
       }
@@ -165,7 +174,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Releases the cluster-wide lock if this name has not been used since the last call. Returns whether the queue can be discarded.
+   * Releases the cluster-wide lock if this name has not been used since the last call. Returns
+   * whether the queue can be discarded.
    */
   synchronized boolean retireIfIdle() {
     if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
@@ -205,12 +215,13 @@ final class LocalLockQueue {
   }
 
   /**
-   * Performs one state transition of the queue, and returns whether another transition may be possible.
+   * Performs one state transition of the queue, and returns whether another transition may be
+   * possible.
    */
   private boolean step() {
     withdrawExpired();
     LockMode needed = neededMode();
-    LocalRequest next = next();
+    LocalLockRequest next = next();
     LockRequest wanted = next == null ? null : translate(next);
     if (operation != null) {
       if (submitted != null && (needed != nodeMode || !submitted.equals(wanted))) {
@@ -248,7 +259,7 @@ final class LocalLockQueue {
    */
   private void withdrawExpired() {
     boolean behindWaiter = false;
-    for (LocalRequest request : requests()) {
+    for (LocalLockRequest request : requests()) {
       if (request.expired && (behindWaiter || conflictsLocally(request))) {
         finish(request, false);
       }
@@ -265,22 +276,24 @@ final class LocalLockQueue {
   }
 
   /**
-   * Returns the request to serve next, or null if there is none or the request must wait for a local holder.
+   * Returns the request to serve next, or null if there is none or the request must wait for a
+   * local holder.
    */
-  private @Nullable LocalRequest next() {
-    for (LocalRequest request : priority) {
+  private @Nullable LocalLockRequest next() {
+    for (LocalLockRequest request : priority) {
       if (!conflictsLocally(request)) {
         return request;
       }
     }
-    LocalRequest first = waiting.peek();
+    LocalLockRequest first = waiting.peek();
     return first != null && priority.isEmpty() && !conflictsLocally(first) ? first : null;
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode includes the node's current mode, so a late grant can always be undone by a downgrade.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode
+   * includes the node's current mode, so a late grant can always be undone by a downgrade.
    */
-  private LockRequest translate(LocalRequest request) {
+  private LockRequest translate(LocalLockRequest request) {
     return new LockRequest(
         covering(nodeMode, request.mode),
         Optional.ofNullable(request.value),
@@ -303,7 +316,7 @@ final class LocalLockQueue {
     operation = null;
     submitted = null;
     retention.replied(env.millis());
-    LocalRequest next = next();
+    LocalLockRequest next = next();
     boolean answersNext =
         next != null && request != null && translate(next).orBusy().equals(request.orBusy());
     switch (outcome) {
@@ -335,7 +348,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Postpones a request that would deadlock. The request is also retried after a delay, because the other process may withdraw its conflicting request.
+   * Postpones a request that would deadlock. The request is also retried after a delay, because the
+   * other process may withdraw its conflicting request.
    */
   private void defer(LockRequest request) {
     deferred = request;
@@ -343,22 +357,22 @@ final class LocalLockQueue {
   }
 
   /** Admits a request, and the compatible new requests that are queued directly behind it. */
-  private void admitBatch(LocalRequest first, Grant grant) {
+  private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);
     admit(first, grant);
     if (waitedItsTurn) {
-      for (LocalRequest next = next();
+      for (LocalLockRequest next = next();
           next != null && nodeMode.includes(next.mode);
           next = next()) {
         admit(next, grant);
       }
       if (retention.retain(grant)) {
-        later(ReadRetention.DURATION, retention::drop);
+        later(ReadLockCache.DURATION, retention::drop);
       }
     }
   }
 
-  private void admit(LocalRequest request, Grant grant) {
+  private void admit(LocalLockRequest request, Grant grant) {
     LockHandle handle = request.handle;
     handle.granted(
         request.mode,
@@ -379,33 +393,34 @@ final class LocalLockQueue {
         });
   }
 
-  private boolean finish(LocalRequest request, boolean granted) {
+  private boolean finish(LocalLockRequest request, boolean granted) {
     remove(request);
     return request.granted.complete(granted);
   }
 
-  private void fail(LocalRequest request, Exception failure) {
+  private void fail(LocalLockRequest request, Exception failure) {
     remove(request);
     request.granted.completeExceptionally(failure);
   }
 
-  private void remove(LocalRequest request) {
+  private void remove(LocalLockRequest request) {
     priority.remove(request);
     waiting.remove(request);
   }
 
-  private List<LocalRequest> requests() {
-    List<LocalRequest> all = new ArrayList<>(priority);
+  private List<LocalLockRequest> requests() {
+    List<LocalLockRequest> all = new ArrayList<>(priority);
     all.addAll(waiting);
     return all;
   }
 
-  private static boolean blocks(LockHandle holder, LocalRequest request) {
+  private static boolean blocks(LockHandle holder, LocalLockRequest request) {
     return holder != request.handle && !holder.mode().isCompatibleWith(request.mode);
   }
 
   /**
-   * Returns the weakest mode that includes both given modes. CW and PR are the only pair in which neither mode includes the other.
+   * Returns the weakest mode that includes both given modes. CW and PR are the only pair in which
+   * neither mode includes the other.
    */
   private static LockMode covering(LockMode first, LockMode second) {
     if (first.includes(second)) {

@@ -13,7 +13,8 @@ import java.util.Base64;
 import java.util.regex.Pattern;
 
 /**
- * The encoding of the root paths, lock names and values of {@link Locks} in ZooKeeper. The stored forms must not change.
+ * The encoding of the root paths, lock names and values of {@link Locks} in ZooKeeper. The stored
+ * forms must not change.
  */
 final class LockEncoding {
   private static final Pattern READABLE = Pattern.compile("[A-Za-z0-9/][A-Za-z0-9/._-]{0,43}");
@@ -33,7 +34,8 @@ final class LockEncoding {
   }
 
   /**
-   * Returns the stored form of a lock name. Short, plain names remain readable. Any other name becomes an underscore and a hash.
+   * Returns the stored form of a lock name. Short, plain names remain readable. Any other name
+   * becomes an underscore and a hash.
    */
   static String resource(String name) {
     if (READABLE.matcher(name).matches()) {

@@ -50,7 +50,10 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token, which is greater than the token of every earlier holder of this lock in an incompatible mode. Send the token with each request to the protected resource. The resource should reject tokens lower than the highest token that it has seen. A conversion may increase the token.
+   * Returns the fencing token, which is greater than the token of every earlier holder of this lock
+   * in an incompatible mode. Send the token with each request to the protected resource. The
+   * resource should reject tokens lower than the highest token that it has seen. A conversion may
+   * increase the token.
    */
   public long fencingToken() {
     return token;
@@ -65,21 +68,26 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns a future that completes with the reason if the lock is lost before the handle is closed. Unless this process is paused, the future completes before another process can acquire the lock. Dependent stages may block. A lost handle must still be closed.
+   * Returns a future that completes with the reason if the lock is lost before the handle is
+   * closed. Unless this process is paused, the future completes before another process can acquire
+   * the lock. Dependent stages may block. A lost handle must still be closed.
    */
   public CompletableFuture<String> whenLost() {
     return loss.thenApplyAsync(reason -> reason, env::ioWhenPossible);
   }
 
   /**
-   * Returns the lock's value as of the last grant or {@link #setValue}. The value of a new lock is empty.
+   * Returns the lock's value as of the last grant or {@link #setValue}. The value of a new lock is
+   * empty.
    */
   public byte[] value() {
     return LockEncoding.value(value);
   }
 
   /**
-   * Returns false if, since the value was last set, a process has died while holding the lock in mode PW or EX. In that case the value is intact, but the operation that the value describes may be incomplete.
+   * Returns false if, since the value was last set, a process has died while holding the lock in
+   * mode PW or EX. In that case the value is intact, but the operation that the value describes may
+   * be incomplete.
    */
   public boolean isValueValid() {
     return value.valid();
@@ -115,14 +123,14 @@ public final class LockHandle implements AutoCloseable {
    */
   public void convert(LockMode newMode, Duration timeout)
       throws IOException, InterruptedException, TimeoutException {
-    WaitLimit deadline = WaitLimit.after(timeout, env);
+    LockWaitDeadline deadline = LockWaitDeadline.after(timeout, env);
     submit(Objects.requireNonNull(newMode, "newMode"), null).await(queue, deadline);
     deadline.withGrace().awaitUninterruptibly(queue.settled());
     checkHeld();
   }
 
-  private LocalRequest submit(LockMode wanted, @Nullable Bytes block) throws LockLostException {
-    var request = new LocalRequest(this, wanted, block);
+  private LocalLockRequest submit(LockMode wanted, @Nullable Bytes block) throws LockLostException {
+    var request = new LocalLockRequest(this, wanted, block);
     queue.change(request);
     return request;
   }
@@ -134,7 +142,7 @@ public final class LockHandle implements AutoCloseable {
   @Override
   public void close() {
     closed = true;
-    WaitLimit.after(WaitLimit.GRACE, env).awaitUninterruptibly(queue.release(this));
+    LockWaitDeadline.after(LockWaitDeadline.GRACE, env).awaitUninterruptibly(queue.release(this));
   }
 
   void checkHeld() throws LockLostException {

@@ -3,7 +3,8 @@ package io.mirrorctl.dlm;
 import java.io.IOException;
 
 /**
- * Thrown when a {@link LockHandle} is used after its lock was lost. Close the handle and acquire the lock again.
+ * Thrown when a {@link LockHandle} is used after its lock was lost. Close the handle and acquire
+ * the lock again.
  */
 public final class LockLostException extends IOException {
   private static final long serialVersionUID = 1;

@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackProxies;
 import io.mirrorctl.dlm.callback.Callbacks;
-import io.mirrorctl.dlm.lock.CallerLockspace;
+import io.mirrorctl.dlm.lock.ApplicationLockspace;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
@@ -22,7 +22,7 @@ import io.mirrorctl.dlm.member.MembershipListener;
 import io.mirrorctl.dlm.member.PastIncarnations;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
-import io.mirrorctl.dlm.message.ChannelBinding;
+import io.mirrorctl.dlm.message.BroadcastChannelWiring;
 import io.mirrorctl.dlm.message.ChannelSettings;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import io.mirrorctl.dlm.message.MessageListener;
@@ -45,11 +45,25 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs that need only locks should start with {@link Locks}. After a halt, close the instance and join again. <ul> <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value blocks of the Linux DLM. <li>{@link #channel} adds broadcasts that all nodes apply in the same order. <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes. </ul>
+ * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
+ * that need only locks should start with {@link Locks}. After a halt, close the instance and join
+ * again.
  *
- * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on callback threads, even if an interface says that they run on the event loop. Callbacks start in the order of their events and normally run one at a time. If a callback waits for a future of this instance or takes longer than 250 ms, later callbacks run concurrently with it.
+ * <ul>
+ *   <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value
+ *       blocks of the Linux DLM.
+ *   <li>{@link #channel} adds broadcasts that all nodes apply in the same order.
+ *   <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes.
+ * </ul>
  *
- * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or times out. Releases, messages within a transaction and changes of the membership always run to completion.
+ * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on
+ * callback threads, even if an interface says that they run on the event loop. Callbacks start in
+ * the order of their events and normally run one at a time. If a callback waits for a future of
+ * this instance or takes longer than 250 ms, later callbacks run concurrently with it.
+ *
+ * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or
+ * times out. Releases, messages within a transaction and changes of the membership always run to
+ * completion.
  */
 public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = DlmLogger.of(LockManager.class);
@@ -59,7 +73,8 @@ public final class LockManager implements AutoCloseable {
   private static final PastIncarnations PAST = new PastIncarnations();
 
   /**
-   * The time limit for blocking calls. The limit exceeds the join timeout, so it expires only if ZooKeeper is unreachable.
+   * The time limit for blocking calls. The limit exceeds the join timeout, so it expires only if
+   * ZooKeeper is unreachable.
    */
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
@@ -202,7 +217,8 @@ public final class LockManager implements AutoCloseable {
    */
   public Lockspace lockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
-    return new CallerLockspace(internalLockspace(name, settings, relayed(listener)), callbacks);
+    return new ApplicationLockspace(
+        internalLockspace(name, settings, relayed(listener)), callbacks);
   }
 
   private LockspaceListener relayed(LockspaceListener listener) {
@@ -224,7 +240,10 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the cluster. This node halts if it cannot apply a message, or if its first transaction fails after sending a message.
+   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the
+   * cluster. This node halts if it cannot apply a message, or if its first transaction fails after
+   * sending a message.
+   *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns
    * @throws IOException if the join fails; the node has then left the lockspace
@@ -234,7 +253,7 @@ public final class LockManager implements AutoCloseable {
       String name, ChannelSettings settings, LockspaceListener listener, MessageListener receiver)
       throws IOException {
     var binding =
-        new ChannelBinding(
+        new BroadcastChannelWiring(
             membership,
             node(),
             relayed(listener),
@@ -255,7 +274,7 @@ public final class LockManager implements AutoCloseable {
       channels.add(channel);
     }
     channel.relayThrough(callbacks);
-    return new LockspaceChannel(new CallerLockspace(lockspace, callbacks), channel);
+    return new LockspaceChannel(new ApplicationLockspace(lockspace, callbacks), channel);
   }
 
   /** Leaves the lockspace, so that it can be joined again. */
@@ -274,7 +293,7 @@ public final class LockManager implements AutoCloseable {
     String what = "joining the broadcasts of lockspace " + name;
     switch (await(channel.join().outcome(), what)) {
       case Begun.Open(var transaction) -> {
-        var first = new FirstTransaction(transaction);
+        var first = new JoinTransaction(transaction);
         boolean done = false;
         try {
           var learnt = new CompletableFuture<Void>();
@@ -293,7 +312,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void abandonJoin(FirstTransaction first, String what) {
+  private void abandonJoin(JoinTransaction first, String what) {
     if (first.hasSent()) {
       membership.halt(what + " failed half-way: the next holder of the token has to settle it");
     } else {

@@ -123,7 +123,7 @@ final class LockSession {
     }
   }
 
-  LockHandle acquire(String name, LockMode mode, WaitLimit deadline)
+  LockHandle acquire(String name, LockMode mode, LockWaitDeadline deadline)
       throws IOException, InterruptedException, TimeoutException {
     while (!hasEnded() && !lockspace.isOver()) {
       LocalLockQueue queue =
@@ -133,7 +133,7 @@ final class LockSession {
                   new LocalLockQueue(
                       name, new NodeLock(lockspace, LockEncoding.resource(name), loop), loop, env));
       var handle = new LockHandle(name, queue, lease, env);
-      var request = new LocalRequest(handle, mode, null);
+      var request = new LocalLockRequest(handle, mode, null);
       if (queue.offer(request)) {
         request.await(queue, deadline);
         if (!hasEnded() && handle.isHeld()) {

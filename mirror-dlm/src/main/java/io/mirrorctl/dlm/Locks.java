@@ -8,7 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.StoreException;
-import io.mirrorctl.dlm.zookeeper.BorrowedCurator;
+import io.mirrorctl.dlm.zookeeper.CuratorStoreConnector;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
@@ -68,7 +68,7 @@ public final class Locks implements AutoCloseable {
    * @throws IOException if ZooKeeper cannot be used, or {@link #MAX_PROCESSES} would be exceeded
    */
   public static Locks using(CuratorFramework curator, String root) throws IOException {
-    return new Locks(new BorrowedCurator(curator, LockEncoding.storePath(root))::open);
+    return new Locks(new CuratorStoreConnector(curator, LockEncoding.storePath(root))::open);
   }
 
   /**
@@ -113,7 +113,7 @@ public final class Locks implements AutoCloseable {
       throws IOException, InterruptedException, TimeoutException {
     LockEncoding.checkName(name);
     Objects.requireNonNull(mode, "mode");
-    WaitLimit deadline = WaitLimit.after(timeout, env);
+    LockWaitDeadline deadline = LockWaitDeadline.after(timeout, env);
     while (true) {
       if (Thread.interrupted()) {
         throw new InterruptedException();
@@ -148,7 +148,8 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Releases all locks. Open handles are notified that their locks are lost, and waiting calls of {@link #acquire} throw {@link IllegalStateException}. Further calls have no effect.
+   * Releases all locks. Open handles are notified that their locks are lost, and waiting calls of
+   * {@link #acquire} throw {@link IllegalStateException}. Further calls have no effect.
    */
   @Override
   public void close() {

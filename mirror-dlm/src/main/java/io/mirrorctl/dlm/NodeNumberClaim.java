@@ -14,11 +14,14 @@ import java.util.List;
 /**
  * The protocol by which a process reserves a node number for as long as its store is open.
  *
- * <p>A process creates an ephemeral znode with a unique name, called a claim, and then lists all claims. If two processes claim the same number, at least the later process sees both claims and tries another number.
+ * <p>A process creates an ephemeral znode with a unique name, called a claim, and then lists all
+ * claims. If two processes claim the same number, at least the later process sees both claims and
+ * tries another number.
  */
 final class NodeNumberClaim {
   /**
-   * The highest node number. There are far more numbers than processes, so a random number is usually free.
+   * The highest node number. There are far more numbers than processes, so a random number is
+   * usually free.
    */
   static final int MAX_NUMBER = 1024;
 

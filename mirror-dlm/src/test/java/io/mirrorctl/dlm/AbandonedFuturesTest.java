@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
@@ -66,7 +66,7 @@ class AbandonedFuturesTest {
   }
 
   private static void assertGranted(CompletableFuture<LockOutcome> outcome) {
-    assertThat(outcome).succeedsWithin(GiveUp.AFTER).isInstanceOf(LockOutcome.Granted.class);
+    assertThat(outcome).succeedsWithin(TestTimeout.AFTER).isInstanceOf(LockOutcome.Granted.class);
   }
 
   @Test
@@ -115,7 +115,7 @@ class AbandonedFuturesTest {
     assertThat(b.channel().begin().outcome().cancel(true)).isTrue();
     open.transaction().end().join();
     assertThat(b.channel().send(new ClusterMessage.ChangeCapacity(1)).outcome())
-        .succeedsWithin(GiveUp.AFTER)
+        .succeedsWithin(TestTimeout.AFTER)
         .isInstanceOf(Delivery.Delivered.class);
   }
 

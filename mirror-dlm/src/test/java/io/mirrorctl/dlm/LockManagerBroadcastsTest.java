@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
@@ -19,7 +19,7 @@ import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.ChannelSettings;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.Delivery;
-import io.mirrorctl.dlm.message.MemberReport;
+import io.mirrorctl.dlm.message.MemberFailureReport;
 import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.message.Transaction;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -48,7 +48,7 @@ class LockManagerBroadcastsTest {
   private static final ChannelSettings SHORT_TIMEOUTS =
       ChannelSettings.DEFAULT.withLimit(Duration.ofSeconds(3));
 
-  private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);
+  private static final Delivery DELIVERED = new Delivery.Delivered(MemberFailureReport.NONE);
 
   @TempDir private Path directory;
   private EmbeddedZooKeeper servers;
@@ -101,7 +101,8 @@ class LockManagerBroadcastsTest {
               2,
               settings,
               _ -> CompletableFuture.completedFuture(new Answer.Accepted()))) {
-        assertThat(sent.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join()).isEqualTo(DELIVERED);
+        assertThat(sent.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
+            .isEqualTo(DELIVERED);
         assertThat(two.heard).containsExactly(new ChangeCapacity(2));
       }
     }
@@ -156,7 +157,11 @@ class LockManagerBroadcastsTest {
             .hasMessageContaining("torn");
         await().untilAsserted(() -> assertThat(halts).containsExactly(HaltCode.CALLBACK_FAILED));
         var begun =
-            one.warehouse.channel().begin().outcome().orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS);
+            one.warehouse
+                .channel()
+                .begin()
+                .outcome()
+                .orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS);
         Transaction next = ((Begun.Open) begun.join()).transaction();
         assertThat(next.interrupted()).isTrue();
         next.end().join();
@@ -213,7 +218,7 @@ class LockManagerBroadcastsTest {
       await().untilAsserted(() -> assertThat(silent.ends).hasSize(2));
       assertThat(silent.ends.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
       assertThat(silent.ends.getLast()).startsWith("lockspace: ").contains("ejected", "3000 ms");
-      assertThat(waiting.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join())
+      assertThat(waiting.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
           .isInstanceOf(LockOutcome.Halted.class);
       assertThat(silent.send(1).join()).isInstanceOf(Delivery.NotSent.class);
     }

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -238,7 +238,7 @@ class LockManagerTest {
           .isInstanceOf(LockOutcome.Halted.class);
 
       store.commit(List.of(new StoreOp.Delete(torn, 0))).join();
-      assertThat(waiting.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join())
+      assertThat(waiting.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
           .isInstanceOf(Granted.class);
     }
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
@@ -32,7 +32,7 @@ final class LocksRig implements AutoCloseable {
   ZooKeeperOptions options(String root) {
     return ZooKeeperOptions.of(server.connectString(), root)
         .withSessionTimeout(Duration.ofSeconds(40))
-        .withConnectTimeout(GiveUp.AFTER);
+        .withConnectTimeout(TestTimeout.AFTER);
   }
 
   Locks locks() throws IOException {

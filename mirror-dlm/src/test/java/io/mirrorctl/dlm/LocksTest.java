@@ -9,7 +9,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.StoredLocks;
@@ -51,7 +51,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** The {@link Locks} API on a real ZooKeeper server. */
 class LocksTest {
-  private static final Duration LONG = GiveUp.AFTER;
+  private static final Duration LONG = TestTimeout.AFTER;
 
   private LocksRig rig;
   private Locks a;
@@ -373,7 +373,8 @@ class LocksTest {
   }
 
   /**
-   * Uses enough names that a leak would stand out among the objects of the JDK and the ZooKeeper server.
+   * Uses enough names that a leak would stand out among the objects of the JDK and the ZooKeeper
+   * server.
    */
   @Tag("nightly")
   @Test

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Throwables;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 import java.time.Duration;
@@ -17,9 +17,12 @@ import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.RetryOneTime;
 
 /**
- * A process for {@link LocksHistoryTest}. The threads of the process acquire random locks with short timeouts while they are being interrupted, and print each interval in which they held a lock.
+ * A process for {@link LocksHistoryTest}. The threads of the process acquire random locks with
+ * short timeouts while they are being interrupted, and print each interval in which they held a
+ * lock.
  *
- * <p>On standard input, {@code e} expires the session, and {@code s} stops the threads but leaves the {@link Locks} instance open.
+ * <p>On standard input, {@code e} expires the session, and {@code s} stops the threads but leaves
+ * the {@link Locks} instance open.
  */
 public final class LocksWorker {
   static final List<String> NAMES = List.of("/a", "/b");
@@ -38,7 +41,7 @@ public final class LocksWorker {
         new LocksWorker(
             await()
                 .ignoreException(IOException.class)
-                .atMost(GiveUp.AFTER)
+                .atMost(TestTimeout.AFTER)
                 .until(() -> Locks.using(curator, "/shop"), Objects::nonNull));
     List<Thread> threads =
         Stream.generate(() -> Thread.ofPlatform().start(worker::work)).limit(3).toList();
@@ -47,7 +50,7 @@ public final class LocksWorker {
       threads.get(ThreadLocalRandom.current().nextInt(threads.size())).interrupt();
       int command = System.in.available() > 0 ? System.in.read() : 0;
       if (command == 'e') {
-        try (var held = worker.locks.acquire("witness", LockMode.NL, GiveUp.AFTER)) {
+        try (var held = worker.locks.acquire("witness", LockMode.NL, TestTimeout.AFTER)) {
           curator.getZookeeperClient().getZooKeeper().getTestable().injectSessionExpiration();
           held.whenLost().join();
         }

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome.Granted;
@@ -83,7 +83,7 @@ final class RecordingNode implements MembershipListener, LockspaceListener, Auto
         .channel()
         .send(new ChangeCapacity(number))
         .outcome()
-        .orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS);
+        .orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 
   @Override

@@ -8,12 +8,12 @@ import com.google.common.collect.Streams;
 import io.mirrorctl.cli.command.CommandGroup;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.config.ArrayEntries;
+import io.mirrorctl.cli.command.config.ArrayConfigParser;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.command.config.TargetConfigParser;
 import io.mirrorctl.dlm.member.ExitReason;
 import io.mirrorctl.dlm.member.HaltCode;
-import io.mirrorctl.dlm.member.Status;
+import io.mirrorctl.dlm.member.MembershipResultCode;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -34,7 +34,8 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Model.OptionSpec;
 
 /**
- * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The build runs this tool when {@code -Preference} is given.
+ * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The
+ * build runs this tool when {@code -Preference} is given.
  */
 public final class ReferencePages {
   private static final String SERVED_DISK = "mirrorctl_served_disk_";
@@ -154,7 +155,7 @@ public final class ReferencePages {
         """,
         table(
             "| key | meaning |",
-            Arrays.stream(ArrayEntries.Key.values())
+            Arrays.stream(ArrayConfigParser.Key.values())
                 .map(key -> row(code(key.toString()), key.meaning()))),
         """
         ## targets
@@ -268,7 +269,7 @@ public final class ReferencePages {
 
         A program that embeds the lock manager can exit with the statuses returned by `Status.exitCode()` and `HaltCode.exitCode()`. A `mirrorctl` node that halts rejoins the cluster instead of exiting.
         """,
-        endings("answer", Status.values()),
+        endings("answer", MembershipResultCode.values()),
         endings("halt code", HaltCode.values()));
   }
 

@@ -1,5 +1,6 @@
 /**
- * Build tools that generate the manual pages and {@code docs/reference} from the commands. These tools are not shipped.
+ * Build tools that generate the manual pages and {@code docs/reference} from the commands. These
+ * tools are not shipped.
  *
  * <p>Not API: may change in any release.
  */

@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Mirrorctl;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -63,7 +63,7 @@ class ManPagesTest {
 
   @Test
   void groffFindsNothingWrong() throws IOException, InterruptedException {
-    HostNeeds.requirePrograms(GROFF.toString());
+    HostPrerequisites.requirePrograms(GROFF.toString());
     List<String> command =
         new ArrayList<>(List.of(GROFF.toString(), "-man", "-ww", "-z", "-Tutf8"));
     pages().forEach(page -> command.add(page.toString()));
@@ -73,7 +73,7 @@ class ManPagesTest {
 
   @Test
   void manShowsAPageAsItIsMeant() throws IOException, InterruptedException {
-    HostNeeds.requirePrograms(MAN.toString());
+    HostPrerequisites.requirePrograms(MAN.toString());
     Path page = directory.resolve("mirrorctl-replace.1");
 
     String text =
@@ -86,7 +86,7 @@ class ManPagesTest {
 
   @Test
   void whatLooksLikeARequestIsText() throws IOException, InterruptedException {
-    HostNeeds.requirePrograms(MAN.toString());
+    HostPrerequisites.requirePrograms(MAN.toString());
     var page = new Roff("page", "1");
     page.section("NAME");
     page.paragraph(".TH 'it' \\, ~/x ^y `z` --opt");

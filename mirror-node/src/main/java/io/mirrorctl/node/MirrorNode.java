@@ -1,6 +1,6 @@
 package io.mirrorctl.node;
 
-import io.mirrorctl.core.JavaAdvice;
+import io.mirrorctl.core.ApiErrorMessageRewriter;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
@@ -16,7 +16,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.Closeable;
 import java.io.IOException;
@@ -29,13 +29,24 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A node that runs in this process; it is the Java equivalent of {@code mirrorctl node}. A node reads and writes arrays, either alone or together with the other nodes of its cluster, and exports the arrays over NBD. If the node is ejected from its cluster or its disks stop responding, it restarts its arrays automatically as soon as it can.
+ * A node that runs in this process; it is the Java equivalent of {@code mirrorctl node}. A node
+ * reads and writes arrays, either alone or together with the other nodes of its cluster, and
+ * exports the arrays over NBD. If the node is ejected from its cluster or its disks stop
+ * responding, it restarts its arrays automatically as soon as it can.
  *
- * <p>A process can run several nodes, which share nothing but threads. If a node has a control socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for example to monitor it. Where a message recommends {@code --force}, use the method that has "Force" in its name.
+ * <p>A process can run several nodes, which share nothing but threads. If a node has a control
+ * socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for
+ * example to monitor it. Where a message recommends {@code --force}, use the method that has
+ * "Force" in its name.
  *
- * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one sentence what failed, why, and what to do; nothing has changed in that case, unless the method says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks are read and written through the C library.
+ * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one
+ * sentence what failed, why, and what to do; nothing has changed in that case, unless the method
+ * says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks
+ * are read and written through the C library.
  *
- * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A program that uses TLS before it starts its first node must call {@link io.mirrorctl.net.TlsKeys#keep} first.
+ * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
+ * program that uses TLS before it starts its first node must call {@link
+ * io.mirrorctl.net.TlsKeys#keep} first.
  */
 public final class MirrorNode implements Closeable {
   private final Node node;
@@ -113,7 +124,7 @@ public final class MirrorNode implements Closeable {
    */
   public BlockDevice create(NewArray wanted) throws IOException {
     return advising(
-        JavaAdvice.CREATE,
+        ApiErrorMessageRewriter.CREATE,
         () -> {
           node.create(wanted);
           return device(wanted.name());
@@ -143,7 +154,7 @@ public final class MirrorNode implements Closeable {
 
   private BlockDevice startArray(String array, String[] disks, boolean degraded)
       throws IOException {
-    List<String> names = Arrays.stream(disks).map(Disks::name).toList();
+    List<String> names = Arrays.stream(disks).map(DiskOpener::name).toList();
     var _ =
         ask(
             NodeRequest.Assemble.of(array, names).withRun(degraded),
@@ -154,10 +165,11 @@ public final class MirrorNode implements Closeable {
 
   /** Sends a request whose error message should name a method instead of a flag. */
   private <T> T ask(NodeRequest<T> request, String flag, String method) throws IOException {
-    return advising(new JavaAdvice(Map.of(flag, method)), () -> node.ask(request));
+    return advising(new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.ask(request));
   }
 
-  private static <T> T advising(JavaAdvice advice, Await.Task<T> call) throws IOException {
+  private static <T> T advising(ApiErrorMessageRewriter advice, Await.Task<T> call)
+      throws IOException {
     try {
       return call.run();
     } catch (ArrayException e) {
@@ -171,7 +183,10 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Returns the block device of a running array. The device remains usable if the array is stopped and started again. Requests fail while the array is stopped. If there were unflushed writes, the next flush fails once, because those writes may have been lost. Closing the device has no effect.
+   * Returns the block device of a running array. The device remains usable if the array is stopped
+   * and started again. Requests fail while the array is stopped. If there were unflushed writes,
+   * the next flush fails once, because those writes may have been lost. Closing the device has no
+   * effect.
    */
   public BlockDevice device(String array) throws IOException {
     return node.device(array);
@@ -193,7 +208,7 @@ public final class MirrorNode implements Closeable {
   }
 
   private DiskChange add(String array, String disk, boolean force) throws IOException {
-    String name = Disks.name(disk);
+    String name = DiskOpener.name(disk);
     return DiskChange.given(
         ask(new NodeRequest.Add(array, name, force), "--force", "MirrorNode.addWithForce"), name);
   }
@@ -215,10 +230,10 @@ public final class MirrorNode implements Closeable {
 
   private DiskChange replace(String array, String old, String with, boolean force)
       throws IOException {
-    String name = Disks.name(with);
+    String name = DiskOpener.name(with);
     return DiskChange.given(
         ask(
-            new NodeRequest.Replace(array, Disks.name(old), name, force),
+            new NodeRequest.Replace(array, DiskOpener.name(old), name, force),
             "--force",
             "MirrorNode.replaceWithForce"),
         name);
@@ -230,7 +245,7 @@ public final class MirrorNode implements Closeable {
    * @throws IOException if the member cannot be failed, including when no other member is in sync
    */
   public DiskChange fail(String array, String disk) throws IOException {
-    String name = Disks.name(disk);
+    String name = DiskOpener.name(disk);
     return DiskChange.failed(node.ask(new NodeRequest.Fail(array, name)), name);
   }
 
@@ -239,13 +254,13 @@ public final class MirrorNode implements Closeable {
    * records them.
    */
   public DiskChange reAdd(String array, String disk) throws IOException {
-    String name = Disks.name(disk);
+    String name = DiskOpener.name(disk);
     return DiskChange.given(node.ask(new NodeRequest.ReAdd(array, name)), name);
   }
 
   /** Removes a faulty member or a spare, and closes it. */
   public DiskChange remove(String array, String disk) throws IOException {
-    String name = Disks.name(disk);
+    String name = DiskOpener.name(disk);
     return DiskChange.removed(node.ask(new NodeRequest.Remove(array, name)), name);
   }
 
@@ -287,8 +302,11 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Calls a listener for each future event on this node, in order and on a dedicated thread. A listener that is too slow loses events and is notified of how many it lost.
-   * @return a handle that unregisters the listener when it is closed; closing the node also unregisters the listener
+   * Calls a listener for each future event on this node, in order and on a dedicated thread. A
+   * listener that is too slow loses events and is notified of how many it lost.
+   *
+   * @return a handle that unregisters the listener when it is closed; closing the node also
+   *     unregisters the listener
    */
   public Closeable onEvent(Consumer<NodeEvent> listener) {
     return node.listen(listener);

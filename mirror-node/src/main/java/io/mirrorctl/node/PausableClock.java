@@ -8,13 +8,17 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A pausable clock for one node. A thread that reads a paused clock blocks until the clock resumes, and then gets a later time. A node reads the time before each access to a shared disk and whenever it checks on the other nodes. Pausing the clock therefore stalls the node like a stopped process.
+ * A pausable clock for one node. A thread that reads a paused clock blocks until the clock resumes,
+ * and then gets a later time. A node reads the time before each access to a shared disk and
+ * whenever it checks on the other nodes. Pausing the clock therefore stalls the node like a stopped
+ * process.
  */
 final class PausableClock {
   private final Env system = Env.system();
 
   /**
-   * This node's own timer, because a timer thread that is shared with other nodes must not stall. The timer's thread exits when idle.
+   * This node's own timer, because a timer thread that is shared with other nodes must not stall.
+   * The timer's thread exits when idle.
    */
   private final ScheduledThreadPoolExecutor timer =
       new ScheduledThreadPoolExecutor(

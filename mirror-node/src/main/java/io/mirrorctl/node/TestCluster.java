@@ -22,11 +22,15 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A complete cluster in this process, for testing programs that use mirrors. The cluster consists of a ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected, and the other nodes react as they would in production.
+ * A complete cluster in this process, for testing programs that use mirrors. The cluster consists
+ * of a ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected,
+ * and the other nodes react as they would in production.
  *
- * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to continue without a failed node. Shorter timeouts let sessions expire on a busy machine.
+ * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to
+ * continue without a failed node. Shorter timeouts let sessions expire on a busy machine.
  *
- * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the nodes.
+ * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the
+ * nodes.
  */
 public final class TestCluster implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(9);
@@ -150,7 +154,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Terminates a node as SIGKILL would, without any cleanup. The node's I/O has ended when this method returns. The other nodes detect the failure when the killed node's session expires.
+   * Terminates a node as SIGKILL would, without any cleanup. The node's I/O has ended when this
+   * method returns. The other nodes detect the failure when the killed node's session expires.
    */
   public void kill(String name) {
     NodeHandle place = handle(name);
@@ -167,7 +172,9 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing and calls to the node block. After the session timeout, the other nodes continue without the paused node.
+   * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing and
+   * calls to the node block. After the session timeout, the other nodes continue without the paused
+   * node.
    */
   public void pause(String name) {
     NodeHandle place = handle(name);
@@ -176,7 +183,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Resumes a paused node as SIGCONT would. If the cluster has continued without the node, the node rejoins automatically; {@link #awaitUp} waits for the rejoin.
+   * Resumes a paused node as SIGCONT would. If the cluster has continued without the node, the node
+   * rejoins automatically; {@link #awaitUp} waits for the rejoin.
    */
   public void resume(String name) {
     NodeHandle place = handle(name);
@@ -201,7 +209,9 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Waits until each of the given nodes runs all created arrays and reports that exactly the given nodes are up.
+   * Waits until each of the given nodes runs all created arrays and reports that exactly the given
+   * nodes are up.
+   *
    * @throws IOException if that has not happened after a minute
    */
   public void awaitUp(String... names) throws IOException {
@@ -210,7 +220,7 @@ public final class TestCluster implements AutoCloseable {
     while (!areUp(Set.of(names))) {
       if (env.millis() > end) {
         throw new IOException(
-            "timed out after %d s waiting until just %s are up"
+            "timed out after %d s waiting until only %s are up"
                 .formatted(AWAIT_TIMEOUT.toSeconds(), String.join(", ", names)));
       }
       try {

@@ -1,5 +1,6 @@
 /**
- * Nodes that Java programs can embed. {@link io.mirrorctl.node.MirrorNode} is the entry point, and {@link io.mirrorctl.node.TestCluster} helps to test such programs.
+ * Nodes that Java programs can embed. {@link io.mirrorctl.node.MirrorNode} is the entry point, and
+ * {@link io.mirrorctl.node.TestCluster} helps to test such programs.
  *
  * <p>API: all.
  */

@@ -9,8 +9,8 @@ import java.util.SplittableRandom;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Simulates the interlink between the two longest-running heads of a {@link HeadWorld}. The link
- * occasionally stalls or breaks.
+ * Simulates the interlink between the two longest-running heads of a {@link HeadSimulation}. The
+ * link occasionally stalls or breaks.
  */
 final class HeadLinks {
   private static final Duration LOOK = Duration.ofMillis(300);

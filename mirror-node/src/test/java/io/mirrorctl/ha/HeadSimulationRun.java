@@ -4,9 +4,9 @@ import com.google.common.base.Throwables;
 import java.util.function.BiFunction;
 
 /**
- * Runs a {@link HeadWorld} with the classes of its own class loader, and returns the violation, or
- * null if there is none. The {@link #CALM} profile injects no faults, and the {@link #ALONE}
- * profile runs a {@link LoneHeadWorld}.
+ * Runs a {@link HeadSimulation} with the classes of its own class loader, and returns the
+ * violation, or null if there is none. The {@link #CALM} profile injects no faults, and the {@link
+ * #ALONE} profile runs a {@link SingleHeadSimulation}.
  */
 public final class HeadSimulationRun implements BiFunction<String, Long, String> {
   static final String CALM = "calm";
@@ -17,9 +17,9 @@ public final class HeadSimulationRun implements BiFunction<String, Long, String>
   public String apply(String profile, Long seed) {
     try {
       if (profile.equals(ALONE)) {
-        new LoneHeadWorld(seed, false).run();
+        new SingleHeadSimulation(seed, false).run();
       } else {
-        new HeadWorld(seed, profile.equals(CALM)).run();
+        new HeadSimulation(seed, profile.equals(CALM)).run();
       }
       return null;
     } catch (AssertionError e) {

@@ -8,8 +8,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Runs {@link HeadWorld} and {@link LoneHeadWorld} simulations. {@code -Dheads.seed=NUMBER} replays
- * one run, and {@code -Dheads.lives} sets the number of runs per build.
+ * Runs {@link HeadSimulation} and {@link SingleHeadSimulation} simulations. {@code
+ * -Dheads.seed=NUMBER} replays one run, and {@code -Dheads.lives} sets the number of runs per
+ * build.
  */
 @ExtendWith(SuppressLogging.class)
 class HeadSimulationTest {
@@ -24,17 +25,17 @@ class HeadSimulationTest {
   }
 
   private static void run(boolean calm, long first, long end) {
-    seeds(first, end).forEach(seed -> new HeadWorld(seed, calm).run());
+    seeds(first, end).forEach(seed -> new HeadSimulation(seed, calm).run());
   }
 
   @Test
   void aNodeAloneRefusesNobodyWhileNothingGoesWrong() {
-    seeds(0, Math.ceilDiv(RUNS, 10)).forEach(seed -> new LoneHeadWorld(seed, true).run());
+    seeds(0, Math.ceilDiv(RUNS, 10)).forEach(seed -> new SingleHeadSimulation(seed, true).run());
   }
 
   @Test
   void aNodeAloneKeepsItsPromisesWhateverHappensToIt() {
-    seeds(0, RUNS).forEach(seed -> new LoneHeadWorld(seed, false).run());
+    seeds(0, RUNS).forEach(seed -> new SingleHeadSimulation(seed, false).run());
   }
 
   @Test

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.member.Heartbeat;
-import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
@@ -28,7 +28,7 @@ class HeadTakeoverTimeTest {
     for (int seed = 0; seed < LIVES; seed++) {
       TargetMode mode = modes[seed % modes.length];
       var simulation = new Simulation(seed);
-      var servers = new MemoryServers(simulation);
+      var servers = new SimulatedZooKeeper(simulation);
       var array = new SimulatedArray(simulation);
       SimulatedHead first = serve(new SimulatedHead(simulation, servers, array, 1), mode);
       SimulatedHead second = serve(new SimulatedHead(simulation, servers, array, 2), mode);

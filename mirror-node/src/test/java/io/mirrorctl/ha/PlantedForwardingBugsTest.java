@@ -40,15 +40,15 @@ class PlantedForwardingBugsTest {
   static List<Sought> bugs() {
     return List.of(
         bug(
-            "a head serves a visit without the range",
-            "ha/ReceivedCommands",
+            "a head serves a visit without holding the range lock",
+            "ha/ForwardedCommandExecutor",
             "if (visit == Visit.REFUSED) {",
             "if (false) {",
             THIRD_NODE,
             "[writers]"),
         bug(
-            "a head refuses a visit that it carries out",
-            "ha/ReceivedCommands",
+            "a head executes a visit that it has refused",
+            "ha/ForwardedCommandExecutor",
             "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN); return;",
             "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN);",
             THIRD_NODE,
@@ -56,8 +56,8 @@ class PlantedForwardingBugsTest {
         bug(
             "a head keeps the gate during a visit",
             RUNNER,
-            "task.leave(); // See enterAndHandle for the reason. return new VisitingTask",
-            "return new VisitingTask",
+            "task.leave(); // See enterAndHandle for the reason. return new RangeOwnerForwardedTask",
+            "return new RangeOwnerForwardedTask",
             RESERVATION,
             "[the reservation]"),
         bug(
@@ -68,43 +68,43 @@ class PlantedForwardingBugsTest {
             SharedRanges ranges = task.unit().device().ranges();
             if (modifies() && !task.nexus().isGuest() && ranges.areElsewhere(task.offset(), task.bytes())) {
               task.leave();
-              return new VisitingTask(task, ranges).execute(task.unit().groups().neighbour());
+              return new RangeOwnerForwardedTask(task, ranges).execute(task.unit().groups().neighbour());
             }
             return opcode.handler().run(task);
             """,
             THIRD_NODE,
             "never ends"),
         bug(
-            "a lost visit is repeated at once",
-            "ha/ForwardedCommands",
+            "a lost visit is retried immediately",
+            "ha/ForwardedCommandSender",
             "if (!forwarded.modifies()) {",
             "if (!forwarded.modifies() || forwarded.isVisit()) {",
             SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
             "[the block]"),
         bug(
-            "a head carries out a write for another one that its host does not count on",
-            "ha/ReceivedCommands",
+            "a head executes a forwarded write without checking its deadlines",
+            "ha/ForwardedCommandExecutor",
             "boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);",
             "boolean may = true;",
             SCHEDULES + "aLostVisitDoesNotBeginAfterItWasRepeated",
             "[writers]"),
         bug(
-            "a head trusts the other one's judgement",
+            "a head skips the admission check for a forwarded command",
             "scsi/ScsiTask",
             "CommandAdmission.check(",
             "if (!nexus().isGuest()) CommandAdmission.check(",
             RESERVATION,
             "[the write]"),
         bug(
-            "a head passes an answer on without its lease",
+            "a head returns the master's response without checking its own lease",
             "node/targets/LeaseCheckedCommand",
             "caller.ended(answer(result));",
             "caller.ended(result);",
             "node.targets.LeaseCheckedCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
             "[the answer]"),
         bug(
-            "a head does not say by which record it has judged",
-            "ha/ForwardedCommands",
+            "a forwarded command omits the version of the LUN record that admitted it",
+            "ha/ForwardedCommandSender",
             "putLong(forwarded.version())",
             "putLong(0)",
             SCHEDULES + "aVisitDoesNotBeginAfterAReset",

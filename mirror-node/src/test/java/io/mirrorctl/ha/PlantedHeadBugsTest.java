@@ -20,10 +20,10 @@ class PlantedHeadBugsTest {
   private static final int MAX_RUNS = 100;
 
   private static final String STATE = "scsi/state/LunState";
-  private static final String GATE = "ha/SharedGate";
-  private static final String LOCK = "ha/GateLock";
-  private static final String RANGE = "dlm/cluster/CoherentRange";
-  private static final String GROUPS = "node/targets/HeadGroups";
+  private static final String GATE = "ha/ClusterLunGate";
+  private static final String LOCK = "ha/LunGateLock";
+  private static final String RANGE = "dlm/cluster/ClusterRangeLock";
+  private static final String GROUPS = "node/targets/HeadPortGroups";
 
   /**
    * A planted bug and the profile that must detect it.
@@ -54,7 +54,7 @@ class PlantedHeadBugsTest {
 
   private static final PlantedBug OWN_MASTER =
       PlantedBug.of(
-              "a head that hears nothing by the link takes itself for the master",
+              "a head treats itself as the master when the interlink is down",
               GROUPS,
               "boolean isMaster = now.master(roles, array).filter(head::equals).isPresent();",
               "boolean isMaster = linked ? now.master(roles, array).filter(head::equals).isPresent() : tag == own;")
@@ -66,142 +66,142 @@ class PlantedHeadBugsTest {
   private static final List<Sought> ALL =
       List.of(
           bug(
-              "a head gives way without waiting for its commands",
+              "a head yields the gate without draining its commands",
               GATE,
-              "copy.drain(); // A head that has not read",
-              "// A head that has not read",
+              "&& !copy.isStopped()) { copy.drain();",
+              "&& !copy.isStopped()) {",
               HeadSimulationRun.CALM,
               " answers "),
           bug(
-              "a head does not wait for its own commands",
+              "a head changes the LUN record without draining its own commands",
               STATE,
               "if (settled && commands.close()) {",
               "if (settled && (commands.close() || true)) {",
               HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
-              "a head answers before what a dead one had begun is taken over",
+              "a head responds before the takeover of a dead head's commands is complete",
               STATE,
               "boolean settled = gate.isSettled();",
               "boolean settled = true;",
               HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
-              "a head goes by the record that it knew when a newer one is lost",
+              "a head uses its cached LUN record when a newer one has been lost",
               GATE,
               "LunRecord now = kept.known();",
               "LunRecord now = kept.load().orElse(copy.record());",
               HeadSimulationRun.TROUBLED,
               " as LunRecord"),
           bug(
-              "a head is in NL for a commit before it asks for PR",
+              "a head drops the gate to NL in a separate commit before it requests PR",
               LOCK,
               "lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));",
               "lockspace.run(List.of(Step.to(gate, LockMode.NL))).thenCompose(_ -> lockspace.run(List.of(new Step(gate, again))));",
               HeadSimulationRun.CALM,
               "hears of version"),
           bug(
-              "a head that gives way passes the one that waits",
+              "a head that yields the gate reacquires it ahead of the waiting head",
               LOCK,
               "LockRequest.to(LockMode.PR).behindOthers();",
               "LockRequest.to(LockMode.PR);",
               HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
-              "heads ask for EX without a turn",
+              "heads request the gate in EX mode without first acquiring the turn lock",
               LOCK,
               "CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX); return isGranted(turn, asked, isDone(asked, deadline));",
               "return true;",
               HeadSimulationRun.CALM,
               "Deadlock"),
           bug(
-              "a node alone does not wait for its commands",
+              "a standalone node changes the LUN record without draining its commands",
               STATE,
               "if (settled && commands.close()) {",
               "if (settled && (commands.close() || true)) {",
               HeadSimulationRun.ALONE,
               "is under way"),
           bug(
-              "a node alone does not save registrations",
+              "a standalone node does not save registrations",
               "scsi/state/LunRecord",
-              "sanitizing, reservations, SessionHolds.NONE,",
-              "sanitizing, Reservations.NONE, SessionHolds.NONE,",
+              "sanitizing, reservations, SessionReservations.NONE,",
+              "sanitizing, Reservations.NONE, SessionReservations.NONE,",
               HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(
-              "a node alone leaves a refused change in its store",
+              "a standalone node leaves a rejected change in its store",
               "scsi/state/LunStore",
               "save(old);",
               "load();",
               HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(
-              "a node alone starts with the holds of its last process",
-              "scsi/state/SingleHeadGate",
+              "a standalone node starts with the session holds of its previous process",
+              "scsi/state/SingleHeadLunGate",
               "found.map(LunRecord::started)",
               "found",
               HeadSimulationRun.ALONE,
               "outlasts its process"),
           new Sought(OWN_MASTER, HeadSimulationRun.TROUBLED, "and the master is"),
           bug(
-              "a head that hears nothing by the link makes itself the master",
+              "a head takes over as master when the interlink is down",
               "node/targets/MasterElection",
-              "elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).look()",
+              "elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).checkMasters()",
               """
               {
                 LunElection care = elections.computeIfAbsent(array, _ -> new LunElection(array, unit));
                 if (unit.groups().proxy() instanceof io.mirrorctl.ha.CommandProxy link && !link.isReachable()) {
                   env.ioWhenPossible(() -> care.take(unit.state().record().roles().master()));
                 }
-                care.look();
+                care.checkMasters();
               }
               """,
               HeadSimulationRun.CALM,
               "and all heads are well"),
           bug(
-              "each head tells that it is the preferred one",
+              "each head reports itself as the preferred head",
               GROUPS,
               "boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();",
               "boolean isPreferred = tag == own;",
               HeadSimulationRun.CALM,
               "answers REPORT TARGET PORT GROUPS with"),
           bug(
-              "each head names the LUN by a number of its own",
-              "scsi/VitalPages",
+              "each head reports a different serial number for the LUN",
+              "scsi/VitalProductDataPages",
               "toHexDigits(task.unit().state().record().identity())",
               "toHexDigits(task.nexus().session().head())",
               HeadSimulationRun.CALM,
               "answers INQUIRY, page 80 with"),
           bug(
-              "a head keeps others from the record while the master carries out a command",
+              "a head holds the gate while the master executes a forwarded command",
               "scsi/TaskRunner",
               "task.leave(); return new ForwardedTask(task).execute(",
               "return new ForwardedTask(task).execute(",
               HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
-              "a head gives a range away while it writes there",
+              "a head releases a range while it is still writing to it",
               RANGE,
               "if (inside == 0) { boolean mayRead",
               "if (true) { boolean mayRead",
               HeadSimulationRun.TROUBLED,
               "while another head does"),
           bug(
-              "a head drops the data that come with the end of a read",
-              "ha/ForwardedCommands",
+              "a head drops the data that arrives with the result of a forwarded read",
+              "ha/ForwardedCommandSender",
               "room.put(0, returned, returned.position(), returned.remaining());",
               "",
               HeadSimulationRun.CALM,
               " reads "),
           bug(
-              "a head does not take a range when it is told to",
+              "a head does not acquire a range when the holder tells it to",
               RANGE,
               "takesNext = held == LockMode.NL;",
               "",
               HeadSimulationRun.CALM,
               "goes on visiting"),
           bug(
-              "a write begins although its host has given the path up",
+              "a write begins although its host has abandoned the path",
               "core/block/ClientLease",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",
               "if (false)",

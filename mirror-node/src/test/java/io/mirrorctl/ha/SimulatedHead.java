@@ -18,9 +18,9 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.simulation.MemoryServers;
-import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.node.targets.SimulatedUnit;
@@ -51,10 +51,10 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   private final SimulatedArray array;
   private final Loop loop;
   private Lockspace slots;
-  private MemoryStore store;
+  private SimulatedStoreClient store;
   private boolean open;
   private boolean halted;
-  HeadGates gates;
+  ClusterLunGateManager gates;
   LunState state;
   SimulatedRanges ranges;
 
@@ -66,7 +66,8 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   private Lockspace.Node cluster;
 
-  SimulatedHead(Simulation simulation, MemoryServers servers, SimulatedArray array, int number) {
+  SimulatedHead(
+      Simulation simulation, SimulatedZooKeeper servers, SimulatedArray array, int number) {
     this(simulation, servers, array, number, FenceAgent.none());
   }
 
@@ -77,7 +78,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
    */
   SimulatedHead(
       Simulation simulation,
-      MemoryServers servers,
+      SimulatedZooKeeper servers,
       SimulatedArray array,
       int number,
       FenceAgent fence) {
@@ -93,11 +94,11 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
             MemberPorts.of(loop, env, timeout -> connect(servers, timeout), this).fencedBy(fence));
   }
 
-  private CompletionStage<Store> connect(MemoryServers servers, Duration timeout) {
+  private CompletionStage<Store> connect(SimulatedZooKeeper servers, Duration timeout) {
     return servers
         .begin(node, loop, timeout)
         .thenApply(session -> {
-          store = (MemoryStore) session;
+          store = (SimulatedStoreClient) session;
           return session;
         });
   }
@@ -121,7 +122,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Serves the LUN if it has a record. */
   void goOn() throws IOException {
-    state = SharedGate.open(gates, ARRAY, IDENTITY);
+    state = ClusterLunGate.open(gates, ARRAY, IDENTITY);
     open = true;
   }
 
@@ -149,7 +150,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     membership.onViewChange(slots::nodesGone);
     slots.nodesGone();
     takeOver();
-    gates = HeadGates.join(cluster, membership, Map.of());
+    gates = ClusterLunGateManager.join(cluster, membership, Map.of());
   }
 
   @Override
@@ -208,7 +209,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     return halted || node.isKilled();
   }
 
-  MemoryStore store() {
+  SimulatedStoreClient store() {
     return store;
   }
 

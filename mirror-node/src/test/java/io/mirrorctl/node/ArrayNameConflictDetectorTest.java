@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -28,7 +28,7 @@ class ArrayNameConflictDetectorTest {
 
   private static void awaitNotice(MirrorNode node, String other) {
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
             assertThat(node.detail("vol").notices())
                 .anyMatch(notice -> notice.contains("another array has this name on " + other)));
@@ -36,7 +36,7 @@ class ArrayNameConflictDetectorTest {
 
   private static void awaitNone(MirrorNode node) {
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
             assertThat(node.detail("vol").notices())
                 .noneMatch(notice -> notice.contains("another array")));

@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -65,7 +65,9 @@ class AttachedAfterRestartTest {
       assertThatThrownBy(() -> attach(nbd, H3, false))
           .hasMessageContaining("h2 has it attached but is disconnected");
       attach(nbd, H2, true).detach();
-      await().atMost(GiveUp.AFTER).until(() -> Files.readString(state()).contains("\"number\":-"));
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> Files.readString(state()).contains("\"number\":-"));
     }
     try (MirrorNode node = start(disks)) {
       attach(node.serveNbd("127.0.0.1:0"), H3, false).detach();

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdUri;
@@ -82,12 +82,12 @@ class AttachedClientsTest {
       cluster.kill("a");
 
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .untilAsserted(() ->
               assertThatThrownBy(() -> attach(b, H2, false))
                   .hasMessageContaining("h1 has it attached but is disconnected"));
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .ignoreExceptions()
           .untilAsserted(() -> attach(b, H1, true).close());
       assertThat(cluster.node("b").cluster().nodes())

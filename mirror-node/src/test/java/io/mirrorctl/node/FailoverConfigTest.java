@@ -4,7 +4,7 @@ import static io.mirrorctl.node.IscsiHosts.TARGET;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
@@ -40,7 +40,7 @@ class FailoverConfigTest {
           .isEqualTo(a.node.ask(new NodeRequest.Config()).get("targets"));
 
       a.node.close();
-      await().atMost(GiveUp.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
+      await().atMost(TestTimeout.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
       assertServesOnly(b, HOST);
 
       b.node.close();
@@ -49,7 +49,7 @@ class FailoverConfigTest {
 
       restarted.node.close();
       Host edited = hosts.start("b", config(joint, HOST + "2", IscsiHosts.map()));
-      await().atMost(GiveUp.AFTER).untilAsserted(() -> assertServesOnly(edited, HOST + "2"));
+      await().atMost(TestTimeout.AFTER).untilAsserted(() -> assertServesOnly(edited, HOST + "2"));
     }
   }
 

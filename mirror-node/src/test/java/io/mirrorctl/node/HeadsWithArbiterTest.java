@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -77,22 +77,22 @@ class HeadsWithArbiterTest {
       Host b = hosts.start("b");
       var byA = new Counter(a, 3);
       var byB = new Counter(b, 4);
-      await().atMost(GiveUp.AFTER).until(() -> master(b).equals(Optional.of("a")));
-      await().atMost(GiveUp.AFTER).until(() -> byA.acknowledged > 0 && byB.acknowledged > 0);
+      await().atMost(TestTimeout.AFTER).until(() -> master(b).equals(Optional.of("a")));
+      await().atMost(TestTimeout.AFTER).until(() -> byA.acknowledged > 0 && byB.acknowledged > 0);
 
       var accused = CompletableFuture.runAsync(() -> accuse(a, "b"));
       accuse(b, "a");
       accused.join();
 
-      await().atMost(GiveUp.AFTER).until(() -> byA.end.isDone() || byB.end.isDone());
-      await().atMost(GiveUp.AFTER).until(() -> master(b).equals(Optional.of("b")));
+      await().atMost(TestTimeout.AFTER).until(() -> byA.end.isDone() || byB.end.isDone());
+      await().atMost(TestTimeout.AFTER).until(() -> master(b).equals(Optional.of("b")));
       assertThat(byB.end).as("the other head goes on").isNotDone();
       await("this one lets nobody in")
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> a.node.iscsiAddresses().isEmpty());
       assertThat(byA.end).isDone();
       int seen = byB.acknowledged;
-      await().atMost(GiveUp.AFTER).until(() -> byB.acknowledged != seen);
+      await().atMost(TestTimeout.AFTER).until(() -> byB.acknowledged != seen);
       try (PlainInitiator late = PlainInitiator.loginPatiently(b.awaitPortal())) {
         byA.check(late);
         var _ = byB.end.join(); // This initiator has the same name, so it must end first.

@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -122,7 +122,7 @@ final class IscsiHosts implements Closeable {
     }
 
     Endpoint awaitPortal() {
-      await().atMost(GiveUp.AFTER).until(() -> !node.iscsiAddresses().isEmpty());
+      await().atMost(TestTimeout.AFTER).until(() -> !node.iscsiAddresses().isEmpty());
       return node.iscsiAddresses().getFirst();
     }
 

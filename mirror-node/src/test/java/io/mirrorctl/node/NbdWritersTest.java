@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -84,7 +84,7 @@ class NbdWritersTest {
 
   private void awaitWritable() {
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> {
           Optional<NbdDevice> writer = connectIfWritable();
           if (writer.isPresent()) {
@@ -166,7 +166,7 @@ class NbdWritersTest {
     try (NbdDevice _ = connect()) {
       assertThat(isMapped()).isFalse();
       b.kill();
-      await().atMost(GiveUp.AFTER).until(this::isMapped);
+      await().atMost(TestTimeout.AFTER).until(this::isMapped);
     }
     try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
       initiator.write(0, 1);

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.answer.CommandException;
@@ -102,7 +102,7 @@ class ProxyHeadsTest {
 
       b.kill();
 
-      await().atMost(GiveUp.AFTER).until(() -> isLinked(c));
+      await().atMost(TestTimeout.AFTER).until(() -> isLinked(c));
       try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
           PlainInitiator byC = PlainInitiator.loginPatiently(c.awaitPortal())) {
         byA.write(3, 1);

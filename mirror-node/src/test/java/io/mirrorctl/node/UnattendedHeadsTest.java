@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChange;
 import io.mirrorctl.node.targets.TargetMode;
@@ -30,7 +30,7 @@ class UnattendedHeadsTest {
 
       var _ = a.node.ask(new NodeRequest.Stop("vol"));
 
-      await().atMost(GiveUp.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
+      await().atMost(TestTimeout.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
       assertThat(b.node.ask(new NodeRequest.Targets()).getFirst().luns())
           .extracting(TargetStatus.Lun::state)
           .containsExactly("ready");
@@ -62,15 +62,17 @@ class UnattendedHeadsTest {
               new TargetChange.Create(IscsiHosts.TARGET, Optional.of(TargetMode.ACTIVE_ACTIVE)));
       IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 2);
       b.node.close();
-      await().atMost(GiveUp.AFTER).until(() -> !a.node.ask(new NodeRequest.AwayNodes()).isEmpty());
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> !a.node.ask(new NodeRequest.AwayNodes()).isEmpty());
 
       assertThat(a.node.ask(new NodeRequest.Eject("b", false)).text()).contains("b is forgotten");
 
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 1);
       assertThat(a.node.ask(new NodeRequest.ForgetHead("b")).text()).contains("already forgotten");
     }

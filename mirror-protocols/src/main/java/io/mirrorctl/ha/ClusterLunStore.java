@@ -1,7 +1,7 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.record.PutOutcome;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.scsi.state.LunRecord;
@@ -21,11 +21,12 @@ final class ClusterLunStore implements LunStore {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final int MAX_POLLS = 50;
 
-  private final HeadGates gates;
+  private final ClusterLunGateManager gates;
   private final UUID array;
 
   /**
-   * An exception indicating that the cluster has lost a LUN record and that no head has restored it.
+   * An exception indicating that the cluster has lost a LUN record and that no head has restored
+   * it.
    */
   static final class LostException extends IOException {
     private static final long serialVersionUID = 1L;
@@ -38,7 +39,7 @@ final class ClusterLunStore implements LunStore {
   /** The version of the record in the store. */
   private OptionalInt stored = OptionalInt.empty();
 
-  ClusterLunStore(HeadGates gates, UUID array) {
+  ClusterLunStore(ClusterLunGateManager gates, UUID array) {
     this.gates = gates;
     this.array = array;
   }
@@ -69,7 +70,9 @@ final class ClusterLunStore implements LunStore {
   }
 
   /**
-   * Loads a record that must exist. If the record is missing, this method waits briefly, because a head that has a copy may be about to restore it.
+   * Loads a record that must exist. If the record is missing, this method waits briefly, because a
+   * head that has a copy may be about to restore it.
+   *
    * @throws LostException if no head restores the record
    */
   LunRecord known() throws IOException {
@@ -113,7 +116,8 @@ final class ClusterLunStore implements LunStore {
   }
 
   /**
-   * Writes the LUN record if the cluster has lost it. Another head may restore the record concurrently.
+   * Writes the LUN record if the cluster has lost it. Another head may restore the record
+   * concurrently.
    */
   @Override
   public boolean restore(LunRecord record) throws IOException {
@@ -128,12 +132,13 @@ final class ClusterLunStore implements LunStore {
     String text = LunRecordCodec.encode(next);
     return switch (Await.done(
         gates.luns().put(array.toString(), text, stored), "writing " + this)) {
-      case PutOutcome.Done(int version) -> {
+      case RecordUpdateResult.Done(int version) -> {
         stored = OptionalInt.of(version);
         yield true;
       }
-      case PutOutcome.Outdated _ -> false;
-      case PutOutcome.Over _ -> throw new IOException("this node is no longer in its cluster");
+      case RecordUpdateResult.Outdated _ -> false;
+      case RecordUpdateResult.Over _ ->
+          throw new IOException("this node is no longer in its cluster");
     };
   }
 

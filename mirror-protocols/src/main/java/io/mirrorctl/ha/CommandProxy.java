@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.LinkListener;
 import io.mirrorctl.ha.link.LinkSession;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.MasterPath;
+import io.mirrorctl.scsi.MasterForwardingPath;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -21,11 +21,14 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The SCSI command forwarder for proxy mode. The proxy listens on the interlink, forwards commands that arrive at this head to the other head, and executes the commands that the other head forwards.
+ * The SCSI command forwarder for proxy mode. The proxy listens on the interlink, forwards commands
+ * that arrive at this head to the other head, and executes the commands that the other head
+ * forwards.
  *
- * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread of {@link Env#io}.
+ * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
+ * of {@link Env#io}.
  */
-public final class CommandProxy implements LinkListener, MasterPath {
+public final class CommandProxy implements LinkListener, MasterForwardingPath {
   private static final long GRACE_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   private final Function<String, Optional<ScsiTarget>> targets;
@@ -37,11 +40,9 @@ public final class CommandProxy implements LinkListener, MasterPath {
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
-  /**
-   * One interlink connection, with the commands that are forwarded over it in both directions.
-   */
+  /** One interlink connection, with the commands that are forwarded over it in both directions. */
   private record Connection(
-      LinkSession link, ForwardedCommands forwarded, ReceivedCommands guests) {}
+      LinkSession link, ForwardedCommandSender forwarded, ForwardedCommandExecutor guests) {}
 
   /**
    * Creates a proxy that is not connected yet.
@@ -60,7 +61,8 @@ public final class CommandProxy implements LinkListener, MasterPath {
   }
 
   /**
-   * Returns whether initiators should use the path through this head. The result remains true during a brief outage of the interlink, while initiators receive BUSY and retry.
+   * Returns whether initiators should use the path through this head. The result remains true
+   * during a brief outage of the interlink, while initiators receive BUSY and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
@@ -97,8 +99,8 @@ public final class CommandProxy implements LinkListener, MasterPath {
     connection =
         new Connection(
             link,
-            new ForwardedCommands(link, known, env),
-            new ReceivedCommands(link, targets, env));
+            new ForwardedCommandSender(link, known, env),
+            new ForwardedCommandExecutor(link, targets, env));
   }
 
   @Override

@@ -20,8 +20,9 @@ import org.jspecify.annotations.Nullable;
  * @param sense the sense data in the format that the initiator receives, or null if there is none
  * @param length the length of the data that was sent before this result
  * @param blocks the size of the logical unit in blocks, or 0 if the master does not report it
- * @param visit the outcome of a {@linkplain io.mirrorctl.scsi.MasterPath.ForwardedCommand#isVisit
- *     visit}, or null if the command was not a visit or the other head does not support visits
+ * @param visit the outcome of a {@linkplain
+ *     io.mirrorctl.scsi.MasterForwardingPath.ForwardedCommand#isVisit visit}, or null if the
+ *     command was not a visit or the other head does not support visits
  */
 record ForwardedResult(
     @Nullable ScsiStatus status,

@@ -9,11 +9,13 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The type of a message about forwarded commands. The type is encoded in the first four bytes of the message.
+ * The type of a message about forwarded commands. The type is encoded in the first four bytes of
+ * the message.
  */
 enum ProxyMessageType {
   /**
-   * One part of the announcement of a session whose commands are forwarded; see {@link ReceivedCommands}.
+   * One part of the announcement of a session whose commands are forwarded; see {@link
+   * ForwardedCommandExecutor}.
    */
   SESSION(0),
   /** A session has ended. */

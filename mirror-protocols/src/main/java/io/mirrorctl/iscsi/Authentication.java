@@ -6,7 +6,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.iscsi.Login.LoginRefusal;
 import io.mirrorctl.iscsi.TargetDirectory.Chap;
 import io.mirrorctl.iscsi.TargetDirectory.Credentials;
-import io.mirrorctl.iscsi.TextValues.TextOutput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.util.Arrays;
@@ -46,8 +46,10 @@ final class Authentication {
 
   /**
    * Starts the security stage.
+   *
    * @param known the accepted credentials; the initiator must prove that it knows one of them
-   * @param required whether the initiator must authenticate even if it offers to log in without authentication
+   * @param required whether the initiator must authenticate even if it offers to log in without
+   *     authentication
    */
   Authentication(List<Chap> known, boolean required, RandomGenerator random) {
     this.known = known;
@@ -72,11 +74,11 @@ final class Authentication {
   void take(Map<String, String> keys, TextOutput out) throws LoginRefusal {
     String methods = keys.remove("AuthMethod");
     if (methods != null) {
-      choose(TextValues.list(methods), out);
+      choose(TextKeyValueCodec.list(methods), out);
     }
     String algorithms = keys.remove("CHAP_A");
     if (algorithms != null) {
-      challenge(TextValues.list(algorithms), out);
+      challenge(TextKeyValueCodec.list(algorithms), out);
     }
     String name = keys.remove("CHAP_N");
     String response = keys.remove("CHAP_R");
@@ -120,7 +122,7 @@ final class Authentication {
     random.nextBytes(challenge);
     out.put("CHAP_A", algorithm.number());
     out.put("CHAP_I", Integer.toString(identifier));
-    out.put("CHAP_C", TextValues.hex(challenge));
+    out.put("CHAP_C", TextKeyValueCodec.hex(challenge));
     state = State.CHALLENGED;
   }
 
@@ -131,7 +133,9 @@ final class Authentication {
     expect(State.CHALLENGED);
     byte[] user = (name == null ? "" : name).getBytes(UTF_8);
     byte[] answer =
-        Optional.ofNullable(response).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
+        Optional.ofNullable(response)
+            .flatMap(TextKeyValueCodec::bytes)
+            .orElseGet(() -> new byte[0]);
     Chap proved = null;
     // Compare all entries and both fields, so that timing does not reveal which one was wrong.
     for (Chap one : known) {
@@ -162,9 +166,13 @@ final class Authentication {
             .orElseThrow(() ->
                 failed("the initiator requests mutual CHAP, but the target has no secret for it"));
     OptionalInt number =
-        theirIdentifier == null ? OptionalInt.empty() : TextValues.number(theirIdentifier, 0, 255);
+        theirIdentifier == null
+            ? OptionalInt.empty()
+            : TextKeyValueCodec.number(theirIdentifier, 0, 255);
     byte[] question =
-        Optional.ofNullable(theirChallenge).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
+        Optional.ofNullable(theirChallenge)
+            .flatMap(TextKeyValueCodec::bytes)
+            .orElseGet(() -> new byte[0]);
     if (number.isEmpty() || question.length == 0 || question.length > MAX_CHALLENGE_BYTES) {
       throw failed("the initiator sent an invalid CHAP challenge");
     }
@@ -172,11 +180,14 @@ final class Authentication {
       throw failed("the initiator sent back the target's own challenge");
     }
     if (ours.secret().equals(proved.initiator().secret())) {
-      throw failed("mutual CHAP cannot use one secret for both directions: give the target a" + " different secret");
+      throw failed(
+          "mutual CHAP cannot use one secret for both directions: give the target a"
+              + " different secret");
     }
     out.put("CHAP_N", ours.user());
     out.put(
-        "CHAP_R", TextValues.hex(algorithm.response(number.getAsInt(), ours.secret(), question)));
+        "CHAP_R",
+        TextKeyValueCodec.hex(algorithm.response(number.getAsInt(), ours.secret(), question)));
   }
 
   private void expect(State expected) throws LoginRefusal {

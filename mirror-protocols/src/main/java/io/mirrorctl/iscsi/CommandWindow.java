@@ -16,7 +16,8 @@ final class CommandWindow {
   static final int SIZE = 128;
 
   /**
-   * The sequence numbers, beyond the next expected one, of commands that will never arrive. Only the thread that accepts commands uses this set.
+   * The sequence numbers, beyond the next expected one, of commands that will never arrive. Only
+   * the thread that accepts commands uses this set.
    */
   private final Set<Integer> skipped = new HashSet<>();
 
@@ -72,7 +73,8 @@ final class CommandWindow {
   }
 
   /**
-   * Widens the window by one command. Called when an accepted command has been answered or has ended without a response.
+   * Widens the window by one command. Called when an accepted command has been answered or has
+   * ended without a response.
    */
   void ended() {
     highest.incrementAndGet();

@@ -1,15 +1,22 @@
 package io.mirrorctl.iscsi;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease that guarantees that an initiator is still waiting for the commands that it sent over a connection. After a temporary network outage, the initiator may have abandoned the connection, resent a write over another connection, and then sent newer writes. The old write, which may still be in a queue or buffer, must then not take effect.
+ * A lease that guarantees that an initiator is still waiting for the commands that it sent over a
+ * connection. After a temporary network outage, the initiator may have abandoned the connection,
+ * resent a write over another connection, and then sent newer writes. The old write, which may
+ * still be in a queue or buffer, must then not take effect.
  *
- * <p>The initiator renews the lease by answering a ping or a data request. The lease expires {@link #LENGTH} after the target sent the last ping or request that was answered. Pings are sent every second while commands arrive, and whenever an operation is waiting for the lease. An idle connection is not pinged. A ping is deferred while data is in flight, because libiscsi before 1.20 drops the connection if a ping arrives in the middle of a data transfer.
+ * <p>The initiator renews the lease by answering a ping or a data request. The lease expires {@link
+ * #LENGTH} after the target sent the last ping or request that was answered. Pings are sent every
+ * second while commands arrive, and whenever an operation is waiting for the lease. An idle
+ * connection is not pinged. A ping is deferred while data is in flight, because libiscsi before
+ * 1.20 drops the connection if a ping arrives in the middle of a data transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
@@ -27,18 +34,16 @@ final class ConnectionLease {
   private final Env env;
 
   /** The send time of the last message that the initiator has certainly seen. */
-  private volatile Moment seen;
+  private volatile DualClockTimestamp seen;
 
   private volatile boolean busy;
 
   @GuardedBy("this")
   private int tag;
 
-  /**
-   * The send time of the last ping. A response to an earlier ping does not renew the lease.
-   */
+  /** The send time of the last ping. A response to an earlier ping does not renew the lease. */
   @GuardedBy("this")
-  private Moment sent;
+  private DualClockTimestamp sent;
 
   @GuardedBy("this")
   private boolean unsent;
@@ -50,7 +55,7 @@ final class ConnectionLease {
    * The time since which an operation has been waiting for the lease, or null if none is waiting.
    */
   @GuardedBy("this")
-  private @Nullable Moment wanted;
+  private @Nullable DualClockTimestamp wanted;
 
   @GuardedBy("this")
   private boolean ended;
@@ -75,7 +80,7 @@ final class ConnectionLease {
     return LENGTH.toNanos() - seen.nanosUntil(now());
   }
 
-  private boolean isWithin(Moment moment, Duration age) {
+  private boolean isWithin(DualClockTimestamp moment, Duration age) {
     return moment.nanosUntil(now()) < age.toNanos();
   }
 
@@ -132,16 +137,18 @@ final class ConnectionLease {
    * Returns the current time, to be passed to {@link #seenSince} for a request that is about to be
    * sent.
    */
-  Moment now() {
-    return Moment.now(env.ticker(), env.wallClock());
+  DualClockTimestamp now() {
+    return DualClockTimestamp.now(env.ticker(), env.wallClock());
   }
 
   /**
-   * Renews the lease because the initiator has sent requested data. Requested data counts as an answered ping, because some initiator firmware never answers pings.
+   * Renews the lease because the initiator has sent requested data. Requested data counts as an
+   * answered ping, because some initiator firmware never answers pings.
+   *
    * @param asked a time before the request was sent
    * @return whether the lease is now valid
    */
-  synchronized boolean seenSince(Moment asked) {
+  synchronized boolean seenSince(DualClockTimestamp asked) {
     if (seen.nanosUntil(asked) > 0) {
       seen = asked;
     }
@@ -166,7 +173,8 @@ final class ConnectionLease {
   }
 
   /**
-   * Waits until the lease is valid. Returns false if the lease has ended because the connection closed.
+   * Waits until the lease is valid. Returns false if the lease has ended because the connection
+   * closed.
    */
   synchronized boolean await() throws InterruptedException {
     while (!ended && !isValid()) {

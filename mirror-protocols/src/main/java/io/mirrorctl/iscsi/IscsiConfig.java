@@ -9,13 +9,19 @@ import java.util.List;
 
 /**
  * The configuration of an {@link IscsiServer}.
+ *
  * @param portals the addresses to listen on
  * @param allowed the address ranges from which initiators may connect; empty to allow all
- * @param sessions the maximum number of concurrent sessions; by default one for each MiB of heap, and at least 64
- * @param logins the maximum number of unfinished logins, of which three quarters may come from one address; also the maximum number of discovery sessions, which count against no other limit
- * @param inFlightBytes the maximum amount of data that all sessions hold in memory, excluding commands with up to 16 KiB. Beyond this limit, commands wait for memory. One session may use at most half of this limit, unless a single command needs more.
+ * @param sessions the maximum number of concurrent sessions; by default one for each MiB of heap,
+ *     and at least 64
+ * @param logins the maximum number of unfinished logins, of which three quarters may come from one
+ *     address; also the maximum number of discovery sessions, which count against no other limit
+ * @param inFlightBytes the maximum amount of data that all sessions hold in memory, excluding
+ *     commands with up to 16 KiB. Beyond this limit, commands wait for memory. One session may use
+ *     at most half of this limit, unless a single command needs more.
  * @param loginLimit the maximum time from connecting to the end of the login
- * @param stallLimit how long an initiator may pause in the middle of a PDU, fail to read a PDU, or withhold the data of a write; also the maximum duration of a discovery session
+ * @param stallLimit how long an initiator may pause in the middle of a PDU, fail to read a PDU, or
+ *     withhold the data of a write; also the maximum duration of a discovery session
  * @param drainLimit how long commands in flight may take to complete when the server closes
  */
 public record IscsiConfig(
@@ -34,14 +40,18 @@ public record IscsiConfig(
     checkArgument(!portals.isEmpty(), "an iSCSI server needs an address to listen on");
     checkArgument(sessions > 0, "invalid limit of %s sessions", sessions);
     checkArgument(logins > 0, "invalid limit of %s logins", logins);
-    checkArgument(inFlightBytes >= 1 << 20, "the limit of %s bytes in flight is less than 1 MiB", inFlightBytes);
+    checkArgument(
+        inFlightBytes >= 1 << 20,
+        "the limit of %s bytes in flight is less than 1 MiB",
+        inFlightBytes);
     checkArgument(loginLimit.isPositive(), "login limit %s is not positive", loginLimit);
     checkArgument(stallLimit.isPositive(), "stall limit %s is not positive", stallLimit);
     checkArgument(!drainLimit.isNegative(), "drain limit %s is negative", drainLimit);
   }
 
   /**
-   * The default limit on data in memory, which is enough to keep disks and networks busy. The array needs an equal amount of additional memory while its members execute the requests.
+   * The default limit on data in memory, which is enough to keep disks and networks busy. The array
+   * needs an equal amount of additional memory while its members execute the requests.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

@@ -6,7 +6,7 @@ import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
 import io.mirrorctl.iscsi.IscsiSessionRegistry.SessionKey;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginStatus;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
@@ -57,13 +57,13 @@ final class IscsiConnection
   private final String peer;
   private final InetAddress from;
   private final InetSocketAddress reached;
-  private final IscsiResources server;
+  private final IscsiServerResources server;
   private final Owner owner;
   private final long arrival;
   private final CountDownLatch over = new CountDownLatch(1);
 
   private final ByteBuffer inputMemory =
-      AlignedBuffers.shared().acquire(ConnectionInput.BUFFER_BYTES);
+      AlignedBuffers.shared().acquire(ConnectionInputBuffer.BUFFER_BYTES);
 
   private volatile boolean loginTimedOut;
   private volatile @Nullable String endReason;
@@ -89,7 +89,7 @@ final class IscsiConnection
       String peer,
       InetAddress from,
       InetSocketAddress reached,
-      IscsiResources server,
+      IscsiServerResources server,
       Owner owner) {
     this.line = line;
     this.peer = peer;
@@ -192,7 +192,9 @@ final class IscsiConnection
   }
 
   /**
-   * Waits for this connection to release all its resources. The wait ends early if the deadline passes, or if this connection proves to have been still open when the {@code later} connection arrived.
+   * Waits for this connection to release all its resources. The wait ends early if the deadline
+   * passes, or if this connection proves to have been still open when the {@code later} connection
+   * arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
@@ -236,7 +238,7 @@ final class IscsiConnection
   private @Nullable IscsiSession login() throws IOException, InterruptedException {
     Transport transport = Transport.plain(line);
     var patience = new StallTimer(server.env().ticker(), server.config().stallLimit());
-    var pdu = new PduReader(new ConnectionInput(transport, inputMemory), patience);
+    var pdu = new PduReader(new ConnectionInputBuffer(transport, inputMemory), patience);
     var login = new Login(server.targets(), server.env().random());
     var responses = new LoginPduCodec(transport);
     while (pdu.next()) {
@@ -297,7 +299,9 @@ final class IscsiConnection
       server
           .targets()
           .refused(
-              agreed.initiator().name(), peer, "the initiator ran a discovery, but no target is offered to it");
+              agreed.initiator().name(),
+              peer,
+              "the initiator ran a discovery, but no target is offered to it");
     }
     SessionKey known = ends;
     if (known != null) {
@@ -328,7 +332,7 @@ final class IscsiConnection
               responses.command(),
               responses.status() + 1,
               nexus,
-              new TextRequests(server.targets(), agreed, reached),
+              new TextRequestHandler(server.targets(), agreed, reached),
               server,
               this);
     } catch (RuntimeException | Error e) { // For example, out of memory.

@@ -22,7 +22,7 @@ sealed interface IscsiMessage
    * @param segmentToInitiator the maximum number of data bytes that the initiator accepts in one
    *     PDU from then on
    */
-  record Text(int tag, long lun, TextRequests.TextAnswer answer, int segmentToInitiator)
+  record Text(int tag, long lun, TextRequestHandler.TextAnswer answer, int segmentToInitiator)
       implements Answer {}
 
   /**
@@ -47,7 +47,8 @@ sealed interface IscsiMessage
   record Last(IscsiMessage message) implements Answer {}
 
   /**
-   * A message from the target that is not the final response to a request, such as a ping or a request for write data.
+   * A message from the target that is not the final response to a request, such as a ping or a
+   * request for write data.
    */
   sealed interface Notice extends IscsiMessage {}
 
@@ -56,6 +57,7 @@ sealed interface IscsiMessage
 
   /**
    * One piece of read data for a command that has more data to return.
+   *
    * @param gone released when the data has been sent or discarded
    */
   record Part(IscsiTask task, CountDownLatch gone) implements Notice {}
@@ -73,7 +75,8 @@ sealed interface IscsiMessage
   /** An asynchronous message that reports a session event. */
   record Event(int code) implements Notice {
     /**
-     * The event code that tells the initiator that the target is dropping the session and all its connections.
+     * The event code that tells the initiator that the target is dropping the session and all its
+     * connections.
      */
     static final int SESSION_DROPPED = 3;
   }

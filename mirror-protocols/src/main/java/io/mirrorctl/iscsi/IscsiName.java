@@ -7,9 +7,11 @@ import com.google.common.base.CharMatcher;
 import java.util.regex.Pattern;
 
 /**
- * A validator for iSCSI initiator and target names, which also normalizes names to lower case for comparison.
+ * A validator for iSCSI initiator and target names, which also normalizes names to lower case for
+ * comparison.
  *
- * <p>The standard does not allow underscores, but this class accepts them. QEMU puts underscores into the names of its guests, and targetcli copies them from host names into target names.
+ * <p>The standard does not allow underscores, but this class accepts them. QEMU puts underscores
+ * into the names of its guests, and targetcli copies them from host names into target names.
  */
 public final class IscsiName {
   static final int MAX_BYTES = 223;

@@ -4,7 +4,7 @@ import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.ListeningSocket;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.Closeable;
@@ -43,19 +43,20 @@ public final class IscsiServer implements Closeable {
   private static final Comparator<IscsiConnection> OLDEST =
       Comparator.comparingLong(IscsiConnection::arrival);
 
-  private final IscsiResources server;
-  private final List<Listener> listeners;
+  private final IscsiServerResources server;
+  private final List<ListeningSocket> listeners;
   private final Set<IscsiConnection> connections = ConcurrentHashMap.newKeySet();
 
   /**
-   * The traffic of closed sessions, by target. The monitor of this map also guards the removal of closed connections from {@code connections}.
+   * The traffic of closed sessions, by target. The monitor of this map also guards the removal of
+   * closed connections from {@code connections}.
    */
   @GuardedBy("itself")
   private final Map<String, TargetTraffic> closedSessionTraffic = new TreeMap<>();
 
   private volatile boolean closed;
 
-  private IscsiServer(IscsiResources server, List<Listener> listeners) {
+  private IscsiServer(IscsiServerResources server, List<ListeningSocket> listeners) {
     this.server = server;
     this.listeners = listeners;
   }
@@ -71,11 +72,11 @@ public final class IscsiServer implements Closeable {
   public static IscsiServer start(
       IscsiConfig config, TargetDirectory targets, Consumer<List<Endpoint>> listens, Env env)
       throws IOException {
-    List<Listener> listeners = Listener.openAll(config.portals(), config.allowed());
-    var server = new IscsiServer(IscsiResources.of(config, targets, env), listeners);
+    List<ListeningSocket> listeners = ListeningSocket.openAll(config.portals(), config.allowed());
+    var server = new IscsiServer(IscsiServerResources.of(config, targets, env), listeners);
     listens.accept(server.addresses());
     env.io().execute(server.server.watch());
-    for (Listener listener : listeners) {
+    for (ListeningSocket listener : listeners) {
       env.io()
           .execute(
               () -> listener.acceptAll("iscsi", env, socket -> server.admit(listener, socket)));
@@ -83,7 +84,7 @@ public final class IscsiServer implements Closeable {
     return server;
   }
 
-  private void admit(Listener listener, SocketChannel socket) throws IOException {
+  private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     InetAddress from = ((InetSocketAddress) socket.getRemoteAddress()).getAddress();
     int most = server.config().logins();
@@ -146,7 +147,7 @@ public final class IscsiServer implements Closeable {
 
   /** Returns the listening addresses, including ports that the system has chosen. */
   public List<Endpoint> addresses() {
-    return listeners.stream().map(Listener::address).toList();
+    return listeners.stream().map(ListeningSocket::address).toList();
   }
 
   /** Returns the number of open connections, including those that are still logging in. */
@@ -183,12 +184,14 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Stops the server. The server stops accepting logins, waits up to {@link IscsiConfig#drainLimit} for commands in flight to complete, and then closes every connection. When this method returns, no logical unit is in use.
+   * Stops the server. The server stops accepting logins, waits up to {@link IscsiConfig#drainLimit}
+   * for commands in flight to complete, and then closes every connection. When this method returns,
+   * no logical unit is in use.
    */
   @Override
   public void close() throws IOException {
     closed = true;
-    for (Listener listener : listeners) {
+    for (ListeningSocket listener : listeners) {
       listener.close();
     }
     List<IscsiConnection> all = List.copyOf(connections);

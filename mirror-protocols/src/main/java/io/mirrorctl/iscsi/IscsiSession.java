@@ -24,9 +24,11 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An iSCSI session in the full feature phase, which applies the initiator's requests to logical units. The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
+ * An iSCSI session in the full feature phase, which applies the initiator's requests to logical
+ * units. The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the session has ended. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the session has ended. The other methods are thread-safe.
  */
 final class IscsiSession
     implements RequestDispatcher.Protocol<IscsiMessage, IscsiMessage>,
@@ -46,7 +48,8 @@ final class IscsiSession
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * A listener for the lifecycle events of a session. The code that starts the session implements this interface.
+   * A listener for the lifecycle events of a session. The code that starts the session implements
+   * this interface.
    */
   interface LifecycleListener {
     /** Called when the session is about to end for a reason other than a logout. */
@@ -59,10 +62,10 @@ final class IscsiSession
     void over();
   }
 
-  private final IscsiResources server;
+  private final IscsiServerResources server;
   private final LoginParameters agreed;
   private final @Nullable Nexus nexus;
-  private final LifecycleListener fate;
+  private final LifecycleListener lifecycleListener;
   private final StallTimer receiveTimeout;
   private final MessageReader reader;
   private final TaskTable tasks = new TaskTable();
@@ -79,12 +82,14 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout that ends a discovery session, so that other initiators can use the discovery quota; null in a normal session.
+   * The timeout that ends a discovery session, so that other initiators can use the discovery
+   * quota; null in a normal session.
    */
   private final @Nullable StallTimer discoveryTimeout;
 
   /**
-   * The time of the last check for overdue write data. Only the connection watchdog uses this field.
+   * The time of the last check for overdue write data. Only the connection watchdog uses this
+   * field.
    */
   private long lastDataCheck;
 
@@ -94,7 +99,7 @@ final class IscsiSession
    * Released when the initiator has been notified that the session is ending, or can no longer be
    * notified.
    */
-  private final CountDownLatch goodbye = new CountDownLatch(1);
+  private final CountDownLatch shutdownNoticeSent = new CountDownLatch(1);
 
   /**
    * Whether the initiator or this server asked to end the session. Otherwise the session counts as
@@ -121,13 +126,13 @@ final class IscsiSession
       int command,
       int status,
       @Nullable Nexus nexus,
-      TextRequests texts,
-      IscsiResources server,
+      TextRequestHandler texts,
+      IscsiServerResources server,
       LifecycleListener fate) {
     this.server = server;
     this.agreed = agreed;
     this.nexus = nexus;
-    this.fate = fate;
+    this.lifecycleListener = fate;
     this.receiveTimeout = patience;
     this.window = new CommandWindow(command);
     this.memory =
@@ -191,7 +196,7 @@ final class IscsiSession
    * Waits until the initiator has been notified that the session is ending, or the timeout expires.
    */
   void awaitShutdownNotice(long nanos) throws InterruptedException {
-    boolean _ = goodbye.await(nanos, TimeUnit.NANOSECONDS);
+    boolean _ = shutdownNoticeSent.await(nanos, TimeUnit.NANOSECONDS);
   }
 
   /**
@@ -379,7 +384,8 @@ final class IscsiSession
         yield true;
       }
       case IscsiMessage.Notice notice ->
-          throw new IllegalStateException("a notice was submitted as a request: " + notice);
+          throw new IllegalStateException(
+              "an internal notification was submitted as a request: " + notice);
     };
   }
 
@@ -391,7 +397,7 @@ final class IscsiSession
       ended(task);
       return true;
     }
-    int gives = task.gives();
+    int gives = task.readBufferBytes();
     if (gives > 0 && !task.holdsMemory() && !memory.tryTake(task, gives)) {
       memory.takeLater(task, gives, () -> exchange.executeOnThread(task));
       return true;
@@ -441,7 +447,8 @@ final class IscsiSession
   }
 
   /**
-   * Runs a blocking action and stops if the thread is interrupted. An interrupt means that the connection is closing, so no outcome needs to be reported.
+   * Runs a blocking action and stops if the thread is interrupted. An interrupt means that the
+   * connection is closing, so no outcome needs to be reported.
    */
   private static void runUntilInterrupted(Waiting task) {
     try {
@@ -555,13 +562,13 @@ final class IscsiSession
         yield RequestDispatcher.Ended.REQUEST;
       }
       case TaskManagement management when management.endsSessions() -> {
-        fate.resetTarget();
+        lifecycleListener.resetTarget();
         yield RequestDispatcher.Ended.REQUEST;
       }
       case IscsiMessage.Notice notice -> {
         notices.decrementAndGet();
         if (notice instanceof IscsiMessage.Event) {
-          goodbye.countDown();
+          shutdownNoticeSent.countDown();
         } else if (notice instanceof IscsiMessage.Part part) {
           readBytes.lazySet(readBytes.getPlain() + part.task().returned());
           part.gone().countDown();
@@ -597,10 +604,10 @@ final class IscsiSession
 
   @Override
   public void wasCut(String why) {
-    goodbye.countDown();
+    shutdownNoticeSent.countDown();
     lease.end();
     if (!endWanted) {
-      fate.lost(why);
+      lifecycleListener.lost(why);
     }
     server.env().ioWhenPossible(this::cancel);
   }
@@ -629,12 +636,12 @@ final class IscsiSession
 
   private void overAfter(CompletableFuture<Void> free) {
     if (free.isDone()) {
-      fate.over();
+      lifecycleListener.over();
       return;
     }
     CompletableFuture<Void> known = free.copy();
     CompletableFuture<Void> _ =
-        known.whenCompleteAsync((_, _) -> fate.over(), server.env()::ioWhenPossible);
+        known.whenCompleteAsync((_, _) -> lifecycleListener.over(), server.env()::ioWhenPossible);
     Future<?> _ =
         server
             .env()

@@ -32,7 +32,10 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Registers a connection. An existing connection with the same endpoints is terminated first, because the initiator has abandoned the old connection. When this method returns true, no command of the old connection is in flight.
+   * Registers a connection. An existing connection with the same endpoints is terminated first,
+   * because the initiator has abandoned the old connection. When this method returns true, no
+   * command of the old connection is in flight.
+   *
    * @return false if the old connection did not close in time
    */
   boolean enter(SessionKey ends, IscsiConnection connection) throws InterruptedException {
@@ -51,7 +54,10 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Waits for the initiator's abandoned sessions to end. A session is abandoned if the initiator closed its connection before opening the given connection. The initiator expects the resources of abandoned sessions to be free. If a connection is too busy to show whether it has been closed, the wait is limited to {@link #CLOSE_CHECK_TIMEOUT}.
+   * Waits for the initiator's abandoned sessions to end. A session is abandoned if the initiator
+   * closed its connection before opening the given connection. The initiator expects the resources
+   * of abandoned sessions to be free. If a connection is too busy to show whether it has been
+   * closed, the wait is limited to {@link #CLOSE_CHECK_TIMEOUT}.
    */
   void awaitAbandonedSessions(SessionKey ends, IscsiConnection connection)
       throws InterruptedException {

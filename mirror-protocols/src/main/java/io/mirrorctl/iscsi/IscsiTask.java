@@ -4,7 +4,7 @@ import com.google.common.base.Ticker;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.StallTimer;
 import io.mirrorctl.scsi.Nexus;
@@ -31,7 +31,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
-   * The maximum time that a command may wait to reach the device. A command that has waited longer is not executed, because the initiator may have abandoned it.
+   * The maximum time that a command may wait to reach the device. A command that has waited longer
+   * is not executed, because the initiator may have abandoned it.
    */
   private static final long MAX_WAIT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
@@ -76,7 +77,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile int wanted;
 
   /**
-   * The state of the Data-Out sequences. The field is volatile because the thread that requests the data may differ from the thread that reads the data.
+   * The state of the Data-Out sequences. The field is volatile because the thread that requests the
+   * data may differ from the thread that reads the data.
    */
   private volatile @Nullable DataOut dataOut;
 
@@ -97,9 +99,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /** The result of a piece that is not the last. */
   private @Nullable ScsiResult part;
 
-  /**
-   * The remainder of the command after the piece whose result is in {@code part}.
-   */
+  /** The remainder of the command after the piece whose result is in {@code part}. */
   private @Nullable ScsiCommand next;
 
   /** The number of data bytes that the command, or the current piece, has for the initiator. */
@@ -111,11 +111,13 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean complete;
 
   /**
-   * A latch that is closed only while the task's thread waits for the data of another piece. The latch is released while the task's monitor is held. After the release, the task's thread owns the buffer again.
+   * A latch that is closed only while the task's thread waits for the data of another piece. The
+   * latch is released while the task's monitor is held. After the release, the task's thread owns
+   * the buffer again.
    */
-  private volatile CountDownLatch dataIsHere = new CountDownLatch(0);
+  private volatile CountDownLatch dataArrived = new CountDownLatch(0);
 
-  private volatile @Nullable Moment askedAt;
+  private volatile @Nullable DualClockTimestamp askedAt;
   private volatile boolean over;
 
   /** Creates a task for the command whose header has been read. */
@@ -296,7 +298,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Records that some of the write data was lost in transit. The command fails, unless it is already executing and needs no further data.
+   * Records that some of the write data was lost in transit. The command fails, unless it is
+   * already executing and needs no further data.
    */
   synchronized void lost(Sense sense) {
     if (!complete || isAwaitingData()) {
@@ -304,9 +307,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     }
   }
 
-  /**
-   * Records that the task has received its data and has been dispatched for execution.
-   */
+  /** Records that the task has received its data and has been dispatched for execution. */
   void markDispatched() {
     complete = true;
   }
@@ -331,10 +332,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return result != null;
   }
 
-  /**
-   * Returns the size in bytes of the buffer that the command needs for one piece of read data.
-   */
-  int gives() {
+  /** Returns the size in bytes of the buffer that the command needs for one piece of read data. */
+  int readBufferBytes() {
     return command.gives() > 0 ? (int) command.piece() : 0;
   }
 
@@ -380,8 +379,11 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Executes the command, or its current piece, and blocks until the execution finishes. A command that is not allowed to start yet remains unfinished.
-   * @return whether the caller must call {@link #nextPiece} after transferring the data of the piece
+   * Executes the command, or its current piece, and blocks until the execution finishes. A command
+   * that is not allowed to start yet remains unfinished.
+   *
+   * @return whether the caller must call {@link #nextPiece} after transferring the data of the
+   *     piece
    */
   boolean execute() {
     begun = false;
@@ -432,24 +434,24 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     if (wanted > 0) {
       data.clear().limit(wanted);
       synchronized (this) {
-        dataIsHere = new CountDownLatch(aborted ? 0 : 1);
+        dataArrived = new CountDownLatch(aborted ? 0 : 1);
       }
     }
   }
 
   /** Waits until the data of the current piece has arrived or the task is aborted. */
   void awaitData() {
-    Uninterruptibles.awaitUninterruptibly(dataIsHere);
+    Uninterruptibles.awaitUninterruptibly(dataArrived);
   }
 
   /** Returns whether the task's thread is waiting for data. */
   boolean isAwaitingData() {
-    return dataIsHere.getCount() > 0;
+    return dataArrived.getCount() > 0;
   }
 
   /** Signals that the data of the current piece has arrived. */
   synchronized void arrived() {
-    dataIsHere.countDown();
+    dataArrived.countDown();
   }
 
   /** Abandons the remaining pieces of the command, whatever its result was. */
@@ -464,11 +466,12 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Marks the task as aborted, without waiting. An aborted task gets no response unless it already has a result.
+   * Marks the task as aborted, without waiting. An aborted task gets no response unless it already
+   * has a result.
    */
   synchronized void cancel() {
     aborted = true;
-    dataIsHere.countDown();
+    dataArrived.countDown();
   }
 
   /** Cancels the task and aborts its command; see {@link ScsiCommand#abort}. */
@@ -544,11 +547,11 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Returns when data was last requested from the initiator, or null if none was requested. */
-  @Nullable Moment askedAt() {
+  @Nullable DualClockTimestamp askedAt() {
     return askedAt;
   }
 
-  void askedAt(Moment now) {
+  void askedAt(DualClockTimestamp now) {
     askedAt = now;
   }
 

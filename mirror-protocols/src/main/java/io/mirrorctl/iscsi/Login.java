@@ -18,8 +18,8 @@ import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.iscsi.TargetDirectory.Chap;
 import io.mirrorctl.iscsi.TargetDirectory.Offer;
-import io.mirrorctl.iscsi.TextValues.TextInput;
-import io.mirrorctl.iscsi.TextValues.TextOutput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
@@ -32,11 +32,15 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state machine of the login phase of one connection, independent of the socket. Each request gets one response, until a response refuses the login or carries the {@link LoginParameters}.
+ * The state machine of the login phase of one connection, independent of the socket. Each request
+ * gets one response, until a response refuses the login or carries the {@link LoginParameters}.
  *
- * <p>Contract: an initiator can log in only to a target that is offered to it, and must first authenticate if the offer requires authentication. Memory use is bounded by {@link TextInput#MAX_BYTES}. The caller limits the duration of a login by closing the connection.
+ * <p>Contract: an initiator can log in only to a target that is offered to it, and must first
+ * authenticate if the offer requires authentication. Memory use is bounded by {@link
+ * TextInput#MAX_BYTES}. The caller limits the duration of a login by closing the connection.
  *
- * <p>A session has only one connection, so a request to add another is refused with {@link LoginStatus#NO_SUCH_SESSION}.
+ * <p>A session has only one connection, so a request to add another is refused with {@link
+ * LoginStatus#NO_SUCH_SESSION}.
  *
  * <p>Threading: not thread-safe.
  */
@@ -108,7 +112,9 @@ final class Login {
   }
 
   /**
-   * Returns the initiator's name for display, or an empty string if the initiator gave none. An invalid name is truncated to the maximum length. Spaces and characters other than printable ASCII in an invalid name are replaced by question marks.
+   * Returns the initiator's name for display, or an empty string if the initiator gave none. An
+   * invalid name is truncated to the maximum length. Spaces and characters other than printable
+   * ASCII in an invalid name are replaced by question marks.
    */
   String initiator() {
     String name = given.getOrDefault("InitiatorName", "");
@@ -319,7 +325,8 @@ final class Login {
     SUCCESS(0x0000),
     INITIATOR_ERROR(0x0200),
     /**
-     * The user name or secret is wrong, or no credentials were given. The response never reveals which of these cases applies.
+     * The user name or secret is wrong, or no credentials were given. The response never reveals
+     * which of these cases applies.
      */
     AUTHENTICATION_FAILED(0x0201),
     FORBIDDEN(0x0202),

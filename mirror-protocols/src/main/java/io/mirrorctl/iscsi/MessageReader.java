@@ -1,11 +1,11 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.iscsi.IscsiMessage.Echo;
 import io.mirrorctl.iscsi.IscsiMessage.Logout;
 import io.mirrorctl.iscsi.IscsiMessage.Rejection;
 import io.mirrorctl.iscsi.IscsiMessage.Text;
-import io.mirrorctl.iscsi.TextValues.TextInput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.Sense;
@@ -17,16 +17,20 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader that takes an initiator's requests from the stream and returns them when they are ready to execute. A command is returned only after all its data has arrived. A write is returned only while the {@link ConnectionLease} is valid.
+ * A reader that takes an initiator's requests from the stream and returns them when they are ready
+ * to execute. A command is returned only after all its data has arrived. A write is returned only
+ * while the {@link ConnectionLease} is valid.
  *
- * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator, never to wait for memory.
+ * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
+ * never to wait for memory.
  */
 final class MessageReader {
   /** The maximum number of ping data bytes that are echoed. */
   private static final int MAX_ECHO_BYTES = 8 << 10;
 
   /**
-   * The maximum number of tasks in a session: the size of the command window, plus an allowance for immediate commands, which the window does not count.
+   * The maximum number of tasks in a session: the size of the command window, plus an allowance for
+   * immediate commands, which the window does not count.
    */
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
@@ -42,7 +46,7 @@ final class MessageReader {
   private final CommandWindow window;
   private final SessionMemoryBudget memory;
   private final ConnectionLease lease;
-  private final TextRequests texts;
+  private final TextRequestHandler texts;
 
   /** Writes that have their data and are waiting for the response to a ping. */
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
@@ -57,7 +61,7 @@ final class MessageReader {
       CommandWindow window,
       SessionMemoryBudget memory,
       ConnectionLease lease,
-      TextRequests texts) {
+      TextRequestHandler texts) {
     this.session = session;
     this.pdu = pdu;
     this.agreed = agreed;
@@ -159,7 +163,7 @@ final class MessageReader {
       return rejection(Pdu.DATA_DIGEST);
     }
     try {
-      TextRequests.TextAnswer answer =
+      TextRequestHandler.TextAnswer answer =
           texts.answer(pdu.has(Pdu.FINAL), pdu.has(Pdu.CONTINUE), pdu.u32(Pdu.TRANSFER_TAG), data);
       return new Text(pdu.u32(Pdu.TASK_TAG), pdu.u64(Pdu.LUN), answer, texts.segmentToInitiator());
     } catch (TextInput.Malformed e) {
@@ -181,7 +185,8 @@ final class MessageReader {
   }
 
   /**
-   * Starts a task management function. Affected commands that are still waiting for data are discarded immediately, because they have not been passed on for execution yet.
+   * Starts a task management function. Affected commands that are still waiting for data are
+   * discarded immediately, because they have not been passed on for execution yet.
    */
   private IscsiMessage management(TaskManagement management) throws IOException {
     boolean _ = pdu.drop();
@@ -281,7 +286,7 @@ final class MessageReader {
     if (!pdu.has(Pdu.FINAL)) {
       return null;
     }
-    Moment asked = task.askedAt();
+    DualClockTimestamp asked = task.askedAt();
     if (asked != null) {
       releaseIf(lease.seenSince(asked));
     }
@@ -295,7 +300,9 @@ final class MessageReader {
   /** Advances a task that has no data in transit, and requests more data if the task needs it. */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean isHere = task.hasEnded() || task.received() == task.wanted();
-    if (task.isComplete()) { // The task's thread is waiting for this piece of data, unless the task was aborted.
+    if (task
+        .isComplete()) { // The task's thread is waiting for this piece of data, unless the task was
+                         // aborted.
       if (isHere) {
         task.arrived();
       } else if (!task.isAborted()) {

@@ -1,8 +1,8 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.iscsi.TargetDirectory.Offer;
-import io.mirrorctl.iscsi.TextValues.TextInput;
-import io.mirrorctl.iscsi.TextValues.TextOutput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.util.List;
 import java.util.Map;
@@ -28,7 +28,8 @@ final class OperationalKeys {
   static final int OUR_SEGMENT = 256 << 10;
 
   /**
-   * The amount of unsolicited data that this target accepts per command. The amount is small enough that memory is always available, however many commands arrive concurrently.
+   * The amount of unsolicited data that this target accepts per command. The amount is small enough
+   * that memory is always available, however many commands arrive concurrently.
    */
   private static final int OUR_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 
@@ -68,7 +69,7 @@ final class OperationalKeys {
 
   /** Parses a declared MaxRecvDataSegmentLength. A declaration gets no response. */
   static int segment(String value) throws TextInput.Malformed {
-    OptionalInt bytes = TextValues.number(value, MIN_BYTES, MAX_BYTES);
+    OptionalInt bytes = TextKeyValueCodec.number(value, MIN_BYTES, MAX_BYTES);
     return bytes.orElseThrow(() -> new TextInput.Malformed("a wrong " + SEGMENT));
   }
 
@@ -115,7 +116,8 @@ final class OperationalKeys {
       case "DefaultTime2Retain" -> number(value, 0, MAX_SECONDS, _ -> 0);
       case "ErrorRecoveryLevel" -> number(value, 0, 2, _ -> 0);
       case "iSCSIProtocolLevel" -> number(value, 0, 31, offered -> Math.min(offered, 1));
-      case "TaskReporting" -> TextValues.list(value).contains("RFC3720") ? "RFC3720" : REJECT;
+      case "TaskReporting" ->
+          TextKeyValueCodec.list(value).contains("RFC3720") ? "RFC3720" : REJECT;
       case "IFMarkInt", "OFMarkInt", SEGMENT -> REJECT;
       case "AuthMethod", "CHAP_A", "CHAP_I", "CHAP_C", "CHAP_N", "CHAP_R" -> REJECT;
       case "SendTargets", "TargetAddress", "TargetAlias", "TargetPortalGroupTag" -> REJECT;
@@ -124,7 +126,7 @@ final class OperationalKeys {
   }
 
   private static String digest(String choices) {
-    return TextValues.list(choices).stream()
+    return TextKeyValueCodec.list(choices).stream()
         .filter(List.of("None", "CRC32C")::contains)
         .findFirst()
         .orElse(REJECT);
@@ -138,7 +140,7 @@ final class OperationalKeys {
   }
 
   private static String number(String offered, int least, int most, IntUnaryOperator choose) {
-    OptionalInt number = TextValues.number(offered, least, most);
+    OptionalInt number = TextKeyValueCodec.number(offered, least, most);
     return number.isEmpty() ? REJECT : Integer.toString(choose.applyAsInt(number.getAsInt()));
   }
 

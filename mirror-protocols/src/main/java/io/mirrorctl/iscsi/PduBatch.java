@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.iscsi.Pdu.Digest;
 import io.mirrorctl.net.GatheringWriteBuffer;
-import io.mirrorctl.net.Outbox;
+import io.mirrorctl.net.OutgoingMessageQueue;
 import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.io.IOException;
@@ -13,11 +13,12 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A batch of outgoing iSCSI PDUs. The batch assigns the status sequence numbers, because they must follow the order of sending. Data that spans many segments is sent piece by piece.
+ * A batch of outgoing iSCSI PDUs. The batch assigns the status sequence numbers, because they must
+ * follow the order of sending. Data that spans many segments is sent piece by piece.
  *
  * <p>Threading: used by one thread at a time.
  */
-final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
+final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> {
   /**
    * The maximum space that a PDU needs in addition to its data: header, sense data or text, and
    * digests.
@@ -44,7 +45,8 @@ final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the data being sent is the last part of the unfinished command's data, so that its response follows.
+   * Whether the data being sent is the last part of the unfinished command's data, so that its
+   * response follows.
    */
   private boolean ends;
 
@@ -56,8 +58,10 @@ final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
 
   /**
    * Creates an empty batch.
+   *
    * @param status the next status sequence number
-   * @param dataArrives returns whether solicited data is in flight. The batch queries it because the batch determines the order in which pings and data requests are sent.
+   * @param dataArrives returns whether solicited data is in flight. The batch queries it because
+   *     the batch determines the order in which pings and data requests are sent.
    * @param leaving notified of each command that has ended, before its response is assembled
    */
   PduBatch(
@@ -172,7 +176,7 @@ final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
   }
 
   private void text(IscsiMessage.Text text) {
-    TextRequests.TextAnswer answer = text.answer();
+    TextRequestHandler.TextAnswer answer = text.answer();
     int flags = (answer.isFinal() ? Pdu.FINAL : 0) | (answer.continues() ? Pdu.CONTINUE : 0);
     int at = begin(Pdu.TEXT_RESPONSE, flags, text.tag(), true);
     staging.putInt(at + Pdu.TRANSFER_TAG, answer.tag());

@@ -1,7 +1,7 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.iscsi.Pdu.Digest;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
@@ -10,7 +10,8 @@ import java.util.Arrays;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader of iSCSI PDUs from a stream. The caller reads each header first, and must consume or discard the PDU's data before reading the next PDU.
+ * A reader of iSCSI PDUs from a stream. The caller reads each header first, and must consume or
+ * discard the PDU's data before reading the next PDU.
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -18,7 +19,7 @@ final class PduReader {
   /** The type of the additional header segment that holds the rest of a long CDB. */
   private static final int LONG_CDB = 1;
 
-  private final ConnectionInput input;
+  private final ConnectionInputBuffer input;
   private final StallTimer patience;
   private final ByteBuffer header = ByteBuffer.allocate(Pdu.HEADER_BYTES);
   private final Digest digest = new Digest();
@@ -38,7 +39,7 @@ final class PduReader {
    *
    * @param patience the timeout for a PDU that has started to arrive
    */
-  PduReader(ConnectionInput input, StallTimer patience) {
+  PduReader(ConnectionInputBuffer input, StallTimer patience) {
     this.input = input;
     this.patience = patience;
   }
@@ -85,7 +86,7 @@ final class PduReader {
     if (headerDigest) {
       whole += Digest.BYTES;
     }
-    if (whole > ConnectionInput.BUFFER_BYTES || !input.has(whole)) {
+    if (whole > ConnectionInputBuffer.BUFFER_BYTES || !input.has(whole)) {
       return false;
     }
     takeHeader();
@@ -183,7 +184,8 @@ final class PduReader {
   }
 
   /**
-   * Returns all data of the PDU, or null if the data digest is wrong. Use this method only for PDUs with little data.
+   * Returns all data of the PDU, or null if the data digest is wrong. Use this method only for PDUs
+   * with little data.
    */
   @Nullable ByteBuffer data() throws IOException {
     return data(length);

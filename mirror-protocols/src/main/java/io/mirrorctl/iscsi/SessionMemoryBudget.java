@@ -7,7 +7,12 @@ import io.mirrorctl.net.ByteBudget;
 import java.util.ArrayDeque;
 
 /**
- * The memory budget for the data buffers of one iSCSI session. Commands receive memory in the order in which they request it. The reader thread never waits for memory, because the stream may still hold data for commands that already have buffers. Unsolicited data needs a buffer immediately, and therefore has its own budget. Commands with little data never wait for memory. This exemption prevents a deadlock, because other commands may hold all the memory until a small reservation command has taken effect.
+ * The memory budget for the data buffers of one iSCSI session. Commands receive memory in the order
+ * in which they request it. The reader thread never waits for memory, because the stream may still
+ * hold data for commands that already have buffers. Unsolicited data needs a buffer immediately,
+ * and therefore has its own budget. Commands with little data never wait for memory. This exemption
+ * prevents a deadlock, because other commands may hold all the memory until a small reservation
+ * command has taken effect.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -86,7 +91,10 @@ final class SessionMemoryBudget {
 
   /**
    * Reserves a buffer for a task as soon as memory is available.
-   * @param then a callback that runs once the buffer is reserved or the budget is closed. The callback does not run if {@link #forget} was called first, and {@code forget} waits for a callback that is already running.
+   *
+   * @param then a callback that runs once the buffer is reserved or the budget is closed. The
+   *     callback does not run if {@link #forget} was called first, and {@code forget} waits for a
+   *     callback that is already running.
    */
   synchronized void takeLater(IscsiTask task, int bytes, Runnable then) {
     if (closed) {

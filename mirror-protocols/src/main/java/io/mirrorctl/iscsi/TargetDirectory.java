@@ -6,19 +6,23 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The directory of the targets that a node's portals offer, and of the initiators that may use them.
+ * The directory of the targets that a node's portals offer, and of the initiators that may use
+ * them.
  *
- * <p>Threading: safe to call from any thread. The directory is queried at every login, so changes apply to subsequent logins.
+ * <p>Threading: safe to call from any thread. The directory is queried at every login, so changes
+ * apply to subsequent logins.
  */
 public interface TargetDirectory {
 
   /**
-   * Returns the targets to which an initiator may log in. No other targets are disclosed to that initiator.
+   * Returns the targets to which an initiator may log in. No other targets are disclosed to that
+   * initiator.
    */
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns whether the initiator is allowed to use a target that this node does not currently offer. In that case, the initiator should retry later or at another portal.
+   * Returns whether the initiator is allowed to use a target that this node does not currently
+   * offer. In that case, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;
@@ -80,8 +84,10 @@ public interface TargetDirectory {
 
   /**
    * Admits an initiator port that has logged in to an offered target.
+   *
    * @param group the portal group through which the initiator has connected
-   * @param end a non-blocking callback to run when the initiator must no longer be served; it ends the session as if the connection had been lost
+   * @param end a non-blocking callback to run when the initiator must no longer be served; it ends
+   *     the session as if the connection had been lost
    */
   Nexus connect(String target, InitiatorPort initiator, int group, Runnable end) throws Unavailable;
 

@@ -37,7 +37,8 @@ final class TaskManagement implements IscsiMessage {
   private boolean found;
 
   /**
-   * The already dispatched commands of this session that the function aborts. The commands themselves are recorded, because later commands may reuse their tags.
+   * The already dispatched commands of this session that the function aborts. The commands
+   * themselves are recorded, because later commands may reuse their tags.
    */
   private List<IscsiTask> tasks = List.of();
 
@@ -46,7 +47,9 @@ final class TaskManagement implements IscsiMessage {
 
   /**
    * Creates the function from the header that was just read.
-   * @param window the session's command window. If the function aborts a command that has not arrived, the window stops waiting for that command (RFC 7143, 11.6.1).
+   *
+   * @param window the session's command window. If the function aborts a command that has not
+   *     arrived, the window stops waiting for that command (RFC 7143, 11.6.1).
    */
   TaskManagement(PduReader pdu, CommandWindow window) {
     function = pdu.flags() & 0x7f;

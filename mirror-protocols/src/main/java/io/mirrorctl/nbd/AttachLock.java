@@ -49,7 +49,8 @@ public interface AttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder claim for an array whose last holder is recorded elsewhere. With this claim, a reconnecting client may have missed the writes of other clients.
+     * A placeholder claim for an array whose last holder is recorded elsewhere. With this claim, a
+     * reconnecting client may have missed the writes of other clients.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
@@ -78,9 +79,12 @@ public interface AttachLock {
     }
 
     /**
-     * Returns the reason why a client may not attach the array even though the holder is no longer connected, or empty if the client may attach it.
+     * Returns the reason why a client may not attach the array even though the holder is no longer
+     * connected, or empty if the client may attach it.
+     *
      * @param returns whether the client has written before and relies on that data
-     * @param standing returns the reason why a claim still excludes other hosts, or empty if it does not
+     * @param standing returns the reason why a claim still excludes other hosts, or empty if it
+     *     does not
      */
     public Optional<String> refusalReason(
         Client client, boolean returns, Function<Claim, Optional<String>> standing) {
@@ -132,16 +136,22 @@ public interface AttachLock {
   Claim last() throws IOException;
 
   /**
-   * Returns a lock for a device that only this process uses. The lock forgets the last client when the process exits. A node that takes over the device later has no record of that client either, so the device must be detached first.
+   * Returns a lock for a device that only this process uses. The lock forgets the last client when
+   * the process exits. A node that takes over the device later has no record of that client either,
+   * so the device must be detached first.
    */
   static AttachLock ofThisProcess() {
     return ofThisProcess(Claim.NONE, _ -> true);
   }
 
   /**
-   * Returns a lock like {@link #ofThisProcess()}, except that the caller stores and supplies the last claim.
+   * Returns a lock like {@link #ofThisProcess()}, except that the caller stores and supplies the
+   * last claim.
+   *
    * @param before the most recent claim
-   * @param keep stores each new claim. The lock calls this function before it admits a client and when a client detaches. If the function returns false, the claim was not stored, and the lock admits only the previous client
+   * @param keep stores each new claim. The lock calls this function before it admits a client and
+   *     when a client detaches. If the function returns false, the claim was not stored, and the
+   *     lock admits only the previous client
    */
   static AttachLock ofThisProcess(Claim before, Predicate<Claim> keep) {
     return new AttachLock() {

@@ -112,7 +112,8 @@ public final class Nbd {
   public static final int OPT_EXTENDED_HEADERS = 11;
 
   /**
-   * A private option that states the client's identity. The option data is a {@link NodeIdentity}. A server that supports the option replies with {@link #REP_STORAGE} and an acknowledgement.
+   * A private option that states the client's identity. The option data is a {@link NodeIdentity}.
+   * A server that supports the option replies with {@link #REP_STORAGE} and an acknowledgement.
    *
    * <p>All private options are numbered above the options that the NBD protocol assigns.
    */
@@ -126,14 +127,16 @@ public final class Nbd {
 
   /**
    * A private option with which a client that is not a cluster node requests access. The data is a
-   * {@link DiskClient.Single}: a unique client ID of 16 bytes, a 32-bit access mode, and the
-   * client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer that
-   * has been connected before.
+   * {@link DiskClientIdentity.Single}: a unique client ID of 16 bytes, a 32-bit access mode, and
+   * the client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer
+   * that has been connected before.
    */
   public static final int OPT_CLAIM = 0x4d52_0003;
 
   /**
-   * A private option with which a client asks a node for an array, to the exclusion of all other clients that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is always a writer.
+   * A private option with which a client asks a node for an array, to the exclusion of all other
+   * clients that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is
+   * always a writer.
    */
   public static final int OPT_ATTACH = 0x4d52_0004;
 
@@ -145,25 +148,31 @@ public final class Nbd {
   public static final int OPT_SESSION = 0x4d52_0005;
 
   /**
-   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and the earlier sessions of the same device. The server acknowledges the option once the disk has completed the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
+   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and
+   * the earlier sessions of the same device. The server acknowledges the option once the disk has
+   * completed the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
   /**
-   * A private option that asks whether an export would survive a restart of its server. The data is the length of the export's name, followed by the name. If the export would not survive, the server sends {@link #REP_PATH_FAULT} before its acknowledgement.
+   * A private option that asks whether an export would survive a restart of its server. The data is
+   * the length of the export's name, followed by the name. If the export would not survive, the
+   * server sends {@link #REP_PATH_FAULT} before its acknowledgement.
    */
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
   /**
    * A private option that polls a disk server for a planned shutdown. The data is the client's vote
-   * in 32 bits, as defined by {@link ShutdownVotes}. The server replies with {@link
+   * in 32 bits, as defined by {@link ShutdownVoteCodec}. The server replies with {@link
    * #REP_ERR_SHUTDOWN} as soon as it wants to exit, and otherwise with an acknowledgement after two
    * seconds.
    */
   public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
 
   /**
-   * A private option that requests a report on a disk server's host. The data is the same as for {@link #OPT_CHECK_PATH}. The disk server replies with {@link #REP_HOST_REPORT} and an acknowledgement.
+   * A private option that requests a report on a disk server's host. The data is the same as for
+   * {@link #OPT_CHECK_PATH}. The disk server replies with {@link #REP_HOST_REPORT} and an
+   * acknowledgement.
    */
   public static final int OPT_HOST_REPORT = 0x4d52_0010;
 
@@ -288,7 +297,8 @@ public final class Nbd {
   public static final int ESHUTDOWN = 108;
 
   /**
-   * A private cookie for {@link #CMD_DISC}, which indicates that the host has detached the array and will not reconnect. The value spells MRDETACH in ASCII.
+   * A private cookie for {@link #CMD_DISC}, which indicates that the host has detached the array
+   * and will not reconnect. The value spells MRDETACH in ASCII.
    */
   public static final long DETACH_COOKIE = 0x4d52_4445_5441_4348L;
 }

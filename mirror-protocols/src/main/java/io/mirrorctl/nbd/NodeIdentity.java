@@ -8,10 +8,13 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The identity of an NBD client that belongs to a cluster. An identity denotes one incarnation of a node.
+ * The identity of an NBD client that belongs to a cluster. An identity denotes one incarnation of a
+ * node.
+ *
  * @param cluster the unique ID of the node's cluster
  * @param node the node's number, from 1 to 1024
- * @param incarnation the node's incarnation number, which increases whenever any node joins the cluster
+ * @param incarnation the node's incarnation number, which increases whenever any node joins the
+ *     cluster
  */
 public record NodeIdentity(UUID cluster, int node, long incarnation) {
   /** The encoded size in bytes: cluster 16, node 4, incarnation 8. */

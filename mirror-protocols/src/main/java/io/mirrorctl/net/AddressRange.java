@@ -14,7 +14,8 @@ public record AddressRange(InetAddress first, int bits) {
   public AddressRange {
     int most = first.getAddress().length * Byte.SIZE;
     if (bits < 0 || bits > most) {
-      throw new IllegalArgumentException("/%d is not in /0../%d".formatted(bits, most));
+      throw new IllegalArgumentException(
+          "the prefix length /%d is not between /0 and /%d".formatted(bits, most));
     }
   }
 

@@ -7,15 +7,22 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * A limit on the payload bytes that a server holds in memory at one time, both in total and per connection.
+ * A limit on the payload bytes that a server holds in memory at one time, both in total and per
+ * connection.
  *
- * <p>Contract: a connection holds at most its share, except that a single request always fits. All connections together hold at most the limit. As an exception, a connection that holds no memory can always acquire up to {@link #FLOOR} bytes, so that clients that have stopped reading cannot starve the others. Waiting connections are served in order of arrival, and bytes granted above the limit do not delay a waiting connection.
+ * <p>Contract: a connection holds at most its share, except that a single request always fits. All
+ * connections together hold at most the limit. As an exception, a connection that holds no memory
+ * can always acquire up to {@link #FLOOR} bytes, so that clients that have stopped reading cannot
+ * starve the others. Waiting connections are served in order of arrival, and bytes granted above
+ * the limit do not delay a waiting connection.
  *
- * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any number of threads may release them.
+ * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
+ * number of threads may release them.
  */
 public final class ByteBudget {
   /**
-   * The guaranteed minimum: a connection that holds no memory can acquire this many bytes even when the budget is exhausted.
+   * The guaranteed minimum: a connection that holds no memory can acquire this many bytes even when
+   * the budget is exhausted.
    */
   static final int FLOOR = 1 << 20;
 
@@ -26,7 +33,8 @@ public final class ByteBudget {
   private final AtomicLong used = new AtomicLong();
 
   /**
-   * Bytes that were granted under the guaranteed minimum ({@link #FLOOR}) and do not count towards the limit.
+   * Bytes that were granted under the guaranteed minimum ({@link #FLOOR}) and do not count towards
+   * the limit.
    */
   private final AtomicLong floorBytes = new AtomicLong();
 
@@ -70,7 +78,8 @@ public final class ByteBudget {
     private final AtomicLong held = new AtomicLong();
 
     /**
-     * The number of this connection's bytes that were granted under the guaranteed minimum ({@link #FLOOR}).
+     * The number of this connection's bytes that were granted under the guaranteed minimum ({@link
+     * #FLOOR}).
      */
     private final AtomicLong floorHeld = new AtomicLong();
 

@@ -16,7 +16,7 @@ import java.util.Optional;
 public record ConnectionResources(
     Env env,
     ConnectionWatchdog watch,
-    Optional<SharedReader.Group> reader,
+    Optional<MultiConnectionReader.Group> reader,
     Quota extraThreads,
     int requests,
     Duration stallLimit) {

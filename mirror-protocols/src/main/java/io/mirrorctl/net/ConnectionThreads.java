@@ -13,13 +13,23 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread pool of one connection, in the leader/followers style. One thread at a time has the reader role. The reader reads a request from the socket, releases the role and executes the request itself, while another thread continues reading. A thread that has finished its request takes the reader role back if the role is still free. A client that sends one request at a time is therefore served by one thread, without a hand-off.
+ * The thread pool of one connection, in the leader/followers style. One thread at a time has the
+ * reader role. The reader reads a request from the socket, releases the role and executes the
+ * request itself, while another thread continues reading. A thread that has finished its request
+ * takes the reader role back if the role is still free. A client that sends one request at a time
+ * is therefore served by one thread, without a hand-off.
  *
- * <p>The {@link Worker} decides whether another thread is woken when the reader role is released. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a thread later.
+ * <p>The {@link Worker} decides whether another thread is woken when the reader role is released.
+ * If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a
+ * thread later.
  *
- * <p>The reader role can also be {@linkplain Worker#lendsRole lent} to a reader outside the pool. While the role is lent, no thread of the pool reads, and the pool may have no threads at all.
+ * <p>The reader role can also be {@linkplain Worker#lendsRole lent} to a reader outside the pool.
+ * While the role is lent, no thread of the pool reads, and the pool may have no threads at all.
  *
- * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every thread has exited; the last thread runs {@link Worker#over}. {@link #lead} must be called even after a shutdown, because the pool does not terminate before that call.
+ * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
+ * thread has exited; the last thread runs {@link Worker#over}. {@link #lead} must be called even
+ * after a shutdown, because the pool does not terminate before that call.
+ *
  * @param <T> the type of a unit of work
  */
 public final class ConnectionThreads<T> {
@@ -38,14 +48,16 @@ public final class ConnectionThreads<T> {
     void execute(T work);
 
     /**
-     * Returns whether the reader role should be lent to a reader outside the pool. The outside reader has not been notified yet. Called on the thread that has the reader role.
+     * Returns whether the reader role should be lent to a reader outside the pool. The outside
+     * reader has not been notified yet. Called on the thread that has the reader role.
      */
     default boolean lendsRole() {
       return false;
     }
 
     /**
-     * Called when the reader role has been lent and the previous reader thread has left the pool. A call to {@link #resumeReading} must follow.
+     * Called when the reader role has been lent and the previous reader thread has left the pool. A
+     * call to {@link #resumeReading} must follow.
      */
     default void lent() {}
 
@@ -53,7 +65,8 @@ public final class ConnectionThreads<T> {
     default void relieved() {}
 
     /**
-     * Called when the pool's last thread has exited. Threads that are running a task in {@link #apart} are not counted.
+     * Called when the pool's last thread has exited. Threads that are running a task in {@link
+     * #apart} are not counted.
      */
     void over();
   }
@@ -76,9 +89,7 @@ public final class ConnectionThreads<T> {
 
   private int turnsLastSeen;
 
-  /**
-   * The number of threads that have been woken and have not yet tried to take the reader role.
-   */
+  /** The number of threads that have been woken and have not yet tried to take the reader role. */
   private final AtomicInteger pendingWakeups = new AtomicInteger();
 
   /** Guards the pool's membership. Held only briefly. */
@@ -131,14 +142,16 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Takes back the lent reader role. The calling thread then reads requests, unless the pool has been shut down.
+   * Takes back the lent reader role. The calling thread then reads requests, unless the pool has
+   * been shut down.
    */
   public void resumeReading() {
     work(!dismissed);
   }
 
   /**
-   * Wakes a thread if the reader role has been free since the previous call. A role that stays free means that all threads are busy with their requests. Called periodically by a single thread.
+   * Wakes a thread if the reader role has been free since the previous call. A role that stays free
+   * means that all threads are busy with their requests. Called periodically by a single thread.
    */
   public void wakeReaderIfStalled() {
     int now = turns.get();
@@ -149,7 +162,9 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, the working threads are interrupted, so that they abandon requests that have not started to execute. Otherwise, the threads finish their requests.
+   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, the
+   * working threads are interrupted, so that they abandon requests that have not started to
+   * execute. Otherwise, the threads finish their requests.
    */
   public void shutdown(boolean interrupt) {
     boolean ends;
@@ -170,7 +185,8 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Runs a task that may block the calling thread forever. The pool can terminate without waiting for the task.
+   * Runs a task that may block the calling thread forever. The pool can terminate without waiting
+   * for the task.
    */
   public void apart(Runnable task) {
     stepAside(1);
@@ -333,7 +349,9 @@ public final class ConnectionThreads<T> {
 
   /**
    * Removes the current thread from the pool.
-   * @param lends whether the thread lends the reader role, in which case its place in the pool stays reserved for the outside reader
+   *
+   * @param lends whether the thread lends the reader role, in which case its place in the pool
+   *     stays reserved for the outside reader
    */
   private void leave(Member self, boolean lends) {
     lock.lock();

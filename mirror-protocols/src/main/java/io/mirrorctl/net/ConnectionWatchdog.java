@@ -56,7 +56,8 @@ public final class ConnectionWatchdog implements Runnable {
   }
 
   /**
-   * Asks the watchdog to run its next check soon. The caller must repeat the request for as long as it needs frequent checks.
+   * Asks the watchdog to run its next check soon. The caller must repeat the request for as long as
+   * it needs frequent checks.
    */
   public void attention() {
     if (attention) {
@@ -88,14 +89,14 @@ public final class ConnectionWatchdog implements Runnable {
     try {
       while (sleep()) {
         long now = ticker.read();
-        watched.forEach(one -> look(one, now));
+        watched.forEach(one -> checkSafely(one, now));
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  private static void look(Watched one, long now) {
+  private static void checkSafely(Watched one, long now) {
     try {
       one.check(now);
     } catch (RuntimeException | Error e) {

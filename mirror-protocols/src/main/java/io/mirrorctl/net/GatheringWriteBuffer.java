@@ -20,7 +20,8 @@ public final class GatheringWriteBuffer implements Closeable {
   private static final int MAX_PARTS = 192;
 
   /**
-   * The buffer accepts no further message once it holds this many data bytes, so that no message is delayed long by the others.
+   * The buffer accepts no further message once it holds this many data bytes, so that no message is
+   * delayed long by the others.
    */
   private static final long TARGET_DATA_BYTES = 1 << 20;
 
@@ -49,7 +50,8 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Returns the staging buffer, into which short messages are encoded. Staged bytes and data buffers are sent in the order in which they were added.
+   * Returns the staging buffer, into which short messages are encoded. Staged bytes and data
+   * buffers are sent in the order in which they were added.
    */
   public ByteBuffer staging() {
     return staging;

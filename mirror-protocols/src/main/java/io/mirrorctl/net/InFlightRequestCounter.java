@@ -17,7 +17,8 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of requests in flight that have no reply yet. This count is separate because the next request may arrive before {@code inFlight} is decremented.
+   * The number of requests in flight that have no reply yet. This count is separate because the
+   * next request may arrive before {@code inFlight} is decremented.
    */
   private final AtomicInteger executing = new AtomicInteger();
 
@@ -65,7 +66,8 @@ final class InFlightRequestCounter {
   }
 
   /**
-   * Records that a counted request was rejected, so that {@link #awaitAnswered} does not wait for it.
+   * Records that a counted request was rejected, so that {@link #awaitAnswered} does not wait for
+   * it.
    */
   void notDue() {
     due.decrementAndGet();
@@ -88,9 +90,7 @@ final class InFlightRequestCounter {
     return last;
   }
 
-  /**
-   * Waits until another request may start, or the connection is aborted.
-   */
+  /** Waits until another request may start, or the connection is aborted. */
   void awaitRoom(BooleanSupplier isCut) throws InterruptedException {
     lock.lock();
     try {
@@ -105,7 +105,8 @@ final class InFlightRequestCounter {
   }
 
   /**
-   * Waits until all requests that arrived before the connection began draining have been answered. Returns false on timeout.
+   * Waits until all requests that arrived before the connection began draining have been answered.
+   * Returns false on timeout.
    */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return await(nanos, false);
@@ -152,9 +153,7 @@ final class InFlightRequestCounter {
     }
   }
 
-  /**
-   * Wakes the waiting threads, so that they check their conditions again.
-   */
+  /** Wakes the waiting threads, so that they check their conditions again. */
   void signal() {
     lock.lock();
     try {

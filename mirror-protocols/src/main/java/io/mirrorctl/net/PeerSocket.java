@@ -20,15 +20,23 @@ import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connected socket, with blocking reads and writes, that can detect whether its peer is still connected.
+ * A connected socket, with blocking reads and writes, that can detect whether its peer is still
+ * connected.
  *
- * <p>The only way to see that a peer has closed its side is to read all the data that it sent. Some callers need to know whether the peer is still connected, for example a second connection that may replace this connection. Such a caller calls {@link #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. To support this check, the underlying socket is non-blocking, and a reader that is waiting for data can be woken to read again.
+ * <p>The only way to see that a peer has closed its side is to read all the data that it sent. Some
+ * callers need to know whether the peer is still connected, for example a second connection that
+ * may replace this connection. Such a caller calls {@link #requestOpenCheck} and then polls {@link
+ * #wasOpenAfter} until the answer is certain. To support this check, the underlying socket is
+ * non-blocking, and a reader that is waiting for data can be woken to read again.
  *
- * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
+ * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
+ * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. A client whose connection fails silently takes longer than this to reconnect, because it first waits for a reply or for its own timeouts.
+   * How long a remote peer may be silent and still count as alive. A client whose connection fails
+   * silently takes longer than this to reconnect, because it first waits for a reply or for its own
+   * timeouts.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -39,22 +47,27 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(60, 10, 3);
 
   /**
-   * The keepalive settings used while another client waits for this connection to end. These settings detect a dead peer after three seconds.
+   * The keepalive settings used while another client waits for this connection to end. These
+   * settings detect a dead peer after three seconds.
    */
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
   /**
-   * The number of retransmissions after which the peer counts as unresponsive. The kernel first retransmits after at least 0.2 s and doubles the interval each time, so reaching this count takes about three seconds.
+   * The number of retransmissions after which the peer counts as unresponsive. The kernel first
+   * retransmits after at least 0.2 s and doubles the interval each time, so reaching this count
+   * takes about three seconds.
    */
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * Even when {@link #setWaitBeforeRead} is enabled, one in this many reads is attempted without waiting first.
+   * Even when {@link #setWaitBeforeRead} is enabled, one in this many reads is attempted without
+   * waiting first.
    */
   private static final int TRY_EVERY = 8;
 
   /**
-   * The duration below which a wait counts as immediate, meaning that data was already available. A thread that really sleeps takes longer to wake.
+   * The duration below which a wait counts as immediate, meaning that data was already available. A
+   * thread that really sleeps takes longer to wake.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -63,7 +76,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private final Selector readable;
 
   /**
-   * The selector on which the writing thread waits. The selector is created when the writing thread first has to wait.
+   * The selector on which the writing thread waits. The selector is created when the writing thread
+   * first has to wait.
    */
   private volatile @Nullable Selector writable;
 
@@ -75,15 +89,13 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /** The time at which data was last read. */
   private volatile long lastReceivedNanos;
 
-  /**
-   * Whether the peer is on this host. The disconnection of a local peer is always detected.
-   */
+  /** Whether the peer is on this host. The disconnection of a local peer is always detected. */
   private final boolean local;
 
   /**
    * The registration with the shared reader, which may read instead of the connection's own reader.
    */
-  private volatile SharedReader.@Nullable Registration registration;
+  private volatile MultiConnectionReader.@Nullable Registration registration;
 
   // State of the reading thread.
   private boolean emptied;
@@ -132,7 +144,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /** Returns whether the peer's host has left data unacknowledged for several seconds. */
   public boolean isUnresponsive() {
-    return !local && Retransmissions.of(socket) >= MAX_RETRANSMISSIONS;
+    return !local && TcpRetransmissionCounter.of(socket) >= MAX_RETRANSMISSIONS;
   }
 
   /**
@@ -144,14 +156,17 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reader waits for the socket to become readable before a read that is expected to find no data. Waiting first saves a system call when the expectation is right. An immediate read is still tried occasionally.
+   * Sets whether the reader waits for the socket to become readable before a read that is expected
+   * to find no data. Waiting first saves a system call when the expectation is right. An immediate
+   * read is still tried occasionally.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
   }
 
   /**
-   * Sets whether a read busy-polls the socket before it sleeps. Polling is skipped while it does not pay off.
+   * Sets whether a read busy-polls the socket before it sleeps. Polling is skipped while it does
+   * not pay off.
    */
   void poll(boolean value) {
     polls = value;
@@ -161,7 +176,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    * Registers the socket with a selector that reports available data, for a reader that uses {@link
    * #readNow}.
    */
-  SelectionKey register(Selector selector, SharedReader.Registration reader)
+  SelectionKey register(Selector selector, MultiConnectionReader.Registration reader)
       throws ClosedChannelException {
     registration = reader;
     return socket.register(selector, SelectionKey.OP_READ, reader);
@@ -170,7 +185,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /** Wakes a waiting reader so that it checks whether the end of the stream has arrived. */
   public void requestOpenCheck() {
     readable.wakeup();
-    SharedReader.Registration other = registration;
+    MultiConnectionReader.Registration other = registration;
     if (other != null) {
       other.requestCheck();
     }
@@ -187,7 +202,10 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer's side of the connection was certainly still open at the given time. The connection is known to have been open if a later read found neither data nor the end of the stream. The same is true if a later read drained the socket and the next read found more data.
+   * Returns whether the peer's side of the connection was certainly still open at the given time.
+   * The connection is known to have been open if a later read found neither data nor the end of the
+   * stream. The same is true if a later read drained the socket and the next read found more data.
+   *
    * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
@@ -195,7 +213,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer was certainly alive at the given time. In addition to {@link #wasOpenAfter}, a remote peer must have sent data recently, because its host or the network may have failed silently.
+   * Returns whether the peer was certainly alive at the given time. In addition to {@link
+   * #wasOpenAfter}, a remote peer must have sent data recently, because its host or the network may
+   * have failed silently.
    */
   public boolean wasAliveAfter(long time) {
     return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < SILENCE_NANOS);
@@ -367,7 +387,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
       if (selector != null) {
         selector.close();
       }
-      SharedReader.Registration other = registration;
+      MultiConnectionReader.Registration other = registration;
       if (other != null) {
         // The kernel closes the socket only after every selector on which it is registered has run.
         other.requestCheck();

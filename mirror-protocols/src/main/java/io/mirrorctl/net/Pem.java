@@ -1,7 +1,7 @@
 package io.mirrorctl.net;
 
 import com.google.common.io.ByteSource;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -47,7 +47,8 @@ final class Pem {
       }
     }
     if (certificates.isEmpty()) {
-      throw new IOException(file + ": no \"BEGIN CERTIFICATE\" block was found; a PEM file is needed");
+      throw new IOException(
+          file + ": no \"BEGIN CERTIFICATE\" block was found; a PEM file is needed");
     }
     return certificates;
   }
@@ -81,7 +82,8 @@ final class Pem {
       }
     }
     throw new IOException(
-        ("%s: no \"BEGIN PRIVATE KEY\" block was found (found %s); an unencrypted PKCS#8" + " key is needed: openssl pkcs8 -topk8 -nocrypt -in %s -out NEW")
+        ("%s: no \"BEGIN PRIVATE KEY\" block was found (found %s); an unencrypted PKCS#8"
+                + " key is needed: openssl pkcs8 -topk8 -nocrypt -in %s -out NEW")
             .formatted(file, other, file));
   }
 
@@ -97,7 +99,8 @@ final class Pem {
       }
     }
     throw new IOException(
-        "%s: the private key is damaged, or its algorithm is not one of %s".formatted(file, KEY_ALGORITHMS));
+        "%s: the private key is damaged, or its algorithm is not one of %s"
+            .formatted(file, KEY_ALGORITHMS));
   }
 
   /**
@@ -137,7 +140,7 @@ final class Pem {
   private static List<Block> blocks(Path file) throws IOException {
     String text;
     try {
-      text = new String(SmallFile.read(file), StandardCharsets.ISO_8859_1);
+      text = new String(SizeLimitedFileIo.read(file), StandardCharsets.ISO_8859_1);
     } catch (NoSuchFileException e) {
       throw new IOException(file + ": no such file", e);
     } catch (IOException e) {

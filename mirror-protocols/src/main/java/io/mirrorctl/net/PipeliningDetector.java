@@ -18,7 +18,8 @@ public final class PipeliningDetector {
   private static final int SINGLE_REQUEST_THRESHOLD = 16;
 
   /**
-   * If this many consecutive requests can be read without waiting, the client is assumed to keep several requests in flight.
+   * If this many consecutive requests can be read without waiting, the client is assumed to keep
+   * several requests in flight.
    */
   private static final int READY_THRESHOLD = 8;
 

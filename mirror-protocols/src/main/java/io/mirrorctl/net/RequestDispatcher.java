@@ -2,7 +2,7 @@ package io.mirrorctl.net;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -12,19 +12,28 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A dispatcher that reads the requests of one connection, executes them, and sends their replies in any order. Requests that have already arrived are started together in one {@link Batch}. Requests that have to block run on {@link ConnectionThreads}.
+ * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
+ * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
+ * that have to block run on {@link ConnectionThreads}.
  *
- * <p>A dispatcher ends in one of two ways. The dispatcher is <em>cut</em> (aborted) if the peer has disconnected, has violated the protocol or has timed out. A cut dispatcher closes the socket, abandons the requests that have not started, and waits for the requests in flight on a device. The dispatcher is <em>drained</em> if the peer requests a disconnect or the resource that the peer uses is removed. A draining dispatcher first completes and answers every request that it has read.
+ * <p>A dispatcher ends in one of two ways. The dispatcher is <em>cut</em> (aborted) if the peer has
+ * disconnected, has violated the protocol or has timed out. A cut dispatcher closes the socket,
+ * abandons the requests that have not started, and waits for the requests in flight on a device.
+ * The dispatcher is <em>drained</em> if the peer requests a disconnect or the resource that the
+ * peer uses is removed. A draining dispatcher first completes and answers every request that it has
+ * read.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the dispatcher ends. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the dispatcher ends. The other methods are thread-safe.
+ *
  * @param <Q> the type of a request
  * @param <R> the type of a reply or other message to the peer
  */
 public final class RequestDispatcher<Q, R>
     implements ConnectionThreads.Worker<RequestDispatcher.Work<Q>>,
-        Outbox.SendListener<R>,
+        OutgoingMessageQueue.SendListener<R>,
         ConnectionWatchdog.Watched,
-        SharedReader.Guest {
+        MultiConnectionReader.Guest {
   private static final System.Logger LOG = System.getLogger(RequestDispatcher.class.getName());
 
   /**
@@ -49,7 +58,8 @@ public final class RequestDispatcher<Q, R>
     boolean moreArrived();
 
     /**
-     * Returns whether a request has partly arrived and can be completed by a later call to {@link #tryNext}. The rest of such a request must arrive within the stall limit.
+     * Returns whether a request has partly arrived and can be completed by a later call to {@link
+     * #tryNext}. The rest of such a request must arrive within the stall limit.
      */
     default boolean awaitsRest() {
       return false;
@@ -68,7 +78,8 @@ public final class RequestDispatcher<Q, R>
     boolean isDisconnect(Q request);
 
     /**
-     * Called when a request has been read and counted as in flight. A call to {@link #reply}, {@link #start} or {@link #discard} follows.
+     * Called when a request has been read and counted as in flight. A call to {@link #reply},
+     * {@link #start} or {@link #discard} follows.
      */
     void taken(Q request);
 
@@ -89,12 +100,14 @@ public final class RequestDispatcher<Q, R>
     R reply(Q request);
 
     /**
-     * Called when a reply has been sent or can never be sent. Returns the kind of work that the reply completed.
+     * Called when a reply has been sent or can never be sent. Returns the kind of work that the
+     * reply completed.
      */
     Ended gone(R reply);
 
     /**
-     * Called when the dispatcher is aborted and starts no more requests. Operations that are waiting should end soon afterwards. This method must not block.
+     * Called when the dispatcher is aborted and starts no more requests. Operations that are
+     * waiting should end soon afterwards. This method must not block.
      */
     default void wasCut(String why) {}
   }
@@ -108,15 +121,20 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * A unit of work that a thread executes after it has stopped being the connection's reader. The work is either a batch or a single request, but never both, because a batch may block its thread and must not delay another request.
+   * A unit of work that a thread executes after it has stopped being the connection's reader. The
+   * work is either a batch or a single request, but never both, because a batch may block its
+   * thread and must not delay another request.
+   *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
-   * @param lone whether the peer is likely to wait for the work to complete before sending more requests
+   * @param lone whether the peer is likely to wait for the work to complete before sending more
+   *     requests
    */
   public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
 
   /**
-   * The number of requests that a connection reads on its own thread before the shared reader may take over again. Switching threads costs more than handling several requests.
+   * The number of requests that a connection reads on its own thread before the shared reader may
+   * take over again. Switching threads costs more than handling several requests.
    */
   private static final int REQUESTS_BEFORE_LENDING = 32;
 
@@ -132,31 +150,34 @@ public final class RequestDispatcher<Q, R>
   private final Transport transport;
   private final Protocol<Q, R> protocol;
   private final StallTimer leaving;
-  private final Outbox<R> outbox;
+  private final OutgoingMessageQueue<R> outbox;
   private final Runnable sending;
   private final ConnectionThreads<Work<Q>> pool;
   private final Env env;
 
-  private final SpareBatch batches = new SpareBatch();
+  private final IoBatchCache batches = new IoBatchCache();
 
   /**
    * The registration with the shared reader, or null if the shared reader cannot serve this
    * connection.
    */
-  private final SharedReader.@Nullable Registration registration;
+  private final MultiConnectionReader.@Nullable Registration registration;
 
   /**
-   * A request that was read but could not join the previous batch. Only the thread that is currently reading accesses this field.
+   * A request that was read but could not join the previous batch. Only the thread that is
+   * currently reading accesses this field.
    */
   private @Nullable Q postponed;
 
   /**
-   * Whether the last request was the only one in flight. Only the thread that is currently reading accesses this field.
+   * Whether the last request was the only one in flight. Only the thread that is currently reading
+   * accesses this field.
    */
   private boolean lone;
 
   /**
-   * The number of requests to read on the connection's own thread before the shared reader may take over again. Only the thread that is currently reading accesses this field.
+   * The number of requests to read on the connection's own thread before the shared reader may take
+   * over again. Only the thread that is currently reading accesses this field.
    */
   private int stay;
 
@@ -184,7 +205,7 @@ public final class RequestDispatcher<Q, R>
       String name,
       Transport transport,
       Protocol<Q, R> protocol,
-      Outbox.BatchEncoder<R> packing,
+      OutgoingMessageQueue.BatchEncoder<R> packing,
       ConnectionResources terms,
       Runnable whenOver) {
     this.name = protocol.protocolName().toLowerCase(Locale.ROOT) + " " + name;
@@ -195,7 +216,7 @@ public final class RequestDispatcher<Q, R>
     this.whenOver = whenOver;
     this.env = terms.env();
     this.leaving = new StallTimer(env.ticker(), terms.stallLimit());
-    this.outbox = new Outbox<>(transport, packing, env::ioWhenPossible, this);
+    this.outbox = new OutgoingMessageQueue<>(transport, packing, env::ioWhenPossible, this);
     this.sending = outbox::sendWithoutWaiting;
     this.registration =
         terms
@@ -212,9 +233,7 @@ public final class RequestDispatcher<Q, R>
     return name;
   }
 
-  /**
-   * Serves requests on the calling thread, and adds threads when more concurrency is useful.
-   */
+  /** Serves requests on the calling thread, and adds threads when more concurrency is useful. */
   public void serve() {
     watch.add(this);
     pool.lead();
@@ -438,7 +457,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Counts a request as in flight, and then checks the state. If another thread ends the dispatcher concurrently, either that thread sees the request or this method sees the new state.
+   * Counts a request as in flight, and then checks the state. If another thread ends the dispatcher
+   * concurrently, either that thread sees the request or this method sees the new state.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();
@@ -487,11 +507,12 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Sends a message that is not a reply to a request, without blocking. The outcome of such a message is {@link Ended#NOTHING}.
+   * Sends a message that is not a reply to a request, without blocking. The outcome of such a
+   * message is {@link Ended#NOTHING}.
    */
   public void send(R message) {
     outbox.add(message);
-    CompletionBurst.afterwards(sending);
+    IoCompletionGroup.afterwards(sending);
   }
 
   /** Reports that a started request must be executed on a thread after all. */

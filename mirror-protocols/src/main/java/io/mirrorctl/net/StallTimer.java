@@ -4,7 +4,9 @@ import com.google.common.base.Ticker;
 import java.time.Duration;
 
 /**
- * A timer that limits how long a peer may take to send or receive one message. The limit is a base timeout, plus the same timeout again for every 8 MiB. The limit prevents a peer from holding the server's memory for long by transferring an occasional byte.
+ * A timer that limits how long a peer may take to send or receive one message. The limit is a base
+ * timeout, plus the same timeout again for every 8 MiB. The limit prevents a peer from holding the
+ * server's memory for long by transferring an occasional byte.
  *
  * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
  */

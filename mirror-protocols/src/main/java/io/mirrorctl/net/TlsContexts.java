@@ -29,8 +29,11 @@ public final class TlsContexts {
   private TlsContexts() {}
 
   /**
-   * Creates a TLS context for a server. A client can use the same context if both sides need a certificate.
-   * @param clientAuthority the authority that signs client certificates; empty if clients need no certificate
+   * Creates a TLS context for a server. A client can use the same context if both sides need a
+   * certificate.
+   *
+   * @param clientAuthority the authority that signs client certificates; empty if clients need no
+   *     certificate
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)
@@ -73,6 +76,7 @@ public final class TlsContexts {
 
   /**
    * Creates a TLS context for a client or a server.
+   *
    * @param trust the trust managers, or null to use the Java runtime's trusted authorities
    */
   public static SSLContext of(KeyManager[] identity, TrustManager @Nullable [] trust)
@@ -94,7 +98,9 @@ public final class TlsContexts {
   }
 
   /**
-   * Returns the time at which a certificate file expires. A chain expires as soon as any of its certificates does. A list of authorities may contain retired authorities, so the list expires only when all its certificates have expired.
+   * Returns the time at which a certificate file expires. A chain expires as soon as any of its
+   * certificates does. A list of authorities may contain retired authorities, so the list expires
+   * only when all its certificates have expired.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);

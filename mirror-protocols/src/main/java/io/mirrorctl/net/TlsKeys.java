@@ -5,7 +5,10 @@ import java.security.Security;
 /**
  * A setting that makes TLS 1.3 keys last as long as their connection, as TLS 1.2 keys do.
  *
- * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request with every record until the update arrives. Other NBD servers and clients use GnuTLS, which closes a connection that carries more than eight key update requests per second. GnuTLS can also corrupt the data that is being transferred at that moment.
+ * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request
+ * with every record until the update arrives. Other NBD servers and clients use GnuTLS, which
+ * closes a connection that carries more than eight key update requests per second. GnuTLS can also
+ * corrupt the data that is being transferred at that moment.
  */
 public final class TlsKeys {
   private static final String NEVER = "KeyUpdate 2^62";

@@ -6,9 +6,13 @@ import java.nio.channels.ByteChannel;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record at a time, while this channel transfers many records per system call. A read buffers all data that has arrived, but returns only one record. Written data is sent when the channel is {@link #flush flushed}.
+ * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record
+ * at a time, while this channel transfers many records per system call. A read buffers all data
+ * that has arrived, but returns only one record. Written data is sent when the channel is {@link
+ * #flush flushed}.
  *
- * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that one thread at a time writes.
+ * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that one thread at a
+ * time writes.
  */
 final class TlsRecordChannel implements ByteChannel {
   static final int BUFFER_BYTES = 64 << 10;
@@ -56,7 +60,8 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Switches to larger buffers. This method must be called before the first write that follows the handshake.
+   * Switches to larger buffers. This method must be called before the first write that follows the
+   * handshake.
    */
   void enlargeBuffers(int bytes) {
     arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
@@ -184,7 +189,8 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Moves the data written since the previous call into the send buffer, and returns whether there is any data to send.
+   * Moves the data written since the previous call into the send buffer, and returns whether there
+   * is any data to send.
    */
   private boolean swapBuffers() {
     lock.lock();

@@ -30,7 +30,8 @@ public final class TlsStream extends Transport {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its buffer. The TLS layer can hold the rest of a record only after such a read.
+   * Whether the last read filled its buffer. The TLS layer can hold the rest of a record only after
+   * such a read.
    */
   private boolean wasFull;
 

@@ -7,7 +7,9 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * A TLS handshake that is performed in memory, once per process, to load the TLS classes. Java's first handshake spends about a second of CPU time on loading classes. On a busy host, this class loading would use up the handshake timeout of the first real connection.
+ * A TLS handshake that is performed in memory, once per process, to load the TLS classes. Java's
+ * first handshake spends about a second of CPU time on loading classes. On a busy host, this class
+ * loading would use up the handshake timeout of the first real connection.
  */
 final class TlsWarmUp {
   /** A handshake needs fewer records than this in each direction. */
@@ -19,7 +21,8 @@ final class TlsWarmUp {
   private TlsWarmUp() {}
 
   /**
-   * Runs a handshake between two engines of the context, on the first call only. The handshake proceeds as far as the context's certificates allow.
+   * Runs a handshake between two engines of the context, on the first call only. The handshake
+   * proceeds as far as the context's certificates allow.
    */
   static void once(SSLContext context) {
     if (STARTED.getAndSet(true)) {

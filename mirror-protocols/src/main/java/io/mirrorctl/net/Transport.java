@@ -7,7 +7,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A blocking byte stream to a peer. The stream is unencrypted unless it is a {@link TlsStream}.
  *
- * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any time. An abort never blocks, and makes a read or write in progress throw an exception.
+ * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any
+ * time. An abort never blocks, and makes a read or write in progress throw an exception.
  */
 public class Transport {
   private final @Nullable PeerSocket line;
@@ -39,7 +40,8 @@ public class Transport {
   }
 
   /**
-   * Reads the available data without waiting. Returns 0 if no data is available, or if the transport cannot determine whether any is.
+   * Reads the available data without waiting. Returns 0 if no data is available, or if the
+   * transport cannot determine whether any is.
    */
   public int readNow(ByteBuffer into) throws IOException {
     return line.readNow(into);

@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.READ;
-import static io.mirrorctl.scsi.Access.WRITE;
+import static io.mirrorctl.scsi.CommandAccessType.READ;
+import static io.mirrorctl.scsi.CommandAccessType.WRITE;
 import static io.mirrorctl.scsi.Opcode.Amount.BLOCKS;
 
 import io.mirrorctl.core.block.AlignedBuffers;
@@ -9,15 +9,13 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CdbLayout;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/**
- * The SCSI READ and WRITE commands.
- */
+/** The SCSI READ and WRITE commands. */
 final class Blocks {
   private static final String CDB_6 = " 1fffff ff 00";
   private static final String CDB_10 = " 18 ffffffff 1f ffff 00";
@@ -53,14 +51,12 @@ final class Blocks {
         .starting(Blocks::startWrite);
   }
 
-  /**
-   * Returns whether a WRITE command has the FUA bit set.
-   */
+  /** Returns whether a WRITE command has the FUA bit set. */
   static boolean isDurable(ScsiTask task) {
     return task.opcode().span() != CdbLayout.SIX && task.cdb().has(1, FUA);
   }
 
-  private static ScsiResult read(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult read(ScsiTask task) throws ScsiStatusException, IOException {
     if (task.blocks() == 0) {
       return ScsiResult.GOOD;
     }
@@ -77,7 +73,7 @@ final class Blocks {
     }
   }
 
-  private static ScsiResult write(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult write(ScsiTask task) throws ScsiStatusException, IOException {
     MediumIo.checkWholeBlocks(task);
     new MediumIo(task)
         .write(task.data(), isDurable(task) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);

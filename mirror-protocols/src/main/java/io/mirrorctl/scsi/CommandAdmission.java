@@ -1,8 +1,8 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -12,7 +12,8 @@ import io.mirrorctl.scsi.state.SanitizeState;
 import java.util.Optional;
 
 /**
- * The checks that decide whether a SCSI command may run, based on the LUN record and the unit attentions pending for the initiator.
+ * The checks that decide whether a SCSI command may run, based on the LUN record and the unit
+ * attentions pending for the initiator.
  */
 final class CommandAdmission {
   private static final Sense NO_MEDIUM = new Sense(0x2, 0x3a00);
@@ -21,33 +22,36 @@ final class CommandAdmission {
   private CommandAdmission() {}
 
   /**
-   * Throws a refusal unless the command may run. If there are several reasons to refuse the command, the first in this order is reported: a reset, a reservation conflict, another unit attention, the state of the unit.
+   * Throws a refusal unless the command may run. If there are several reasons to refuse the
+   * command, the first in this order is reported: a reset, a reservation conflict, another unit
+   * attention, the state of the unit.
+   *
    * @param readOnly whether the unit is write-protected regardless of its record
    */
   static void check(
       LunRecord record,
-      Access access,
+      CommandAccessType access,
       boolean readOnly,
       NexusSession who,
       UnitAttentions attentions)
-      throws Refusal {
-    if (access == Access.IDENTITY) {
+      throws ScsiStatusException {
+    if (access == CommandAccessType.IDENTITY) {
       return;
     }
     attentions.reportReset();
     if (conflicts(record, access, who)) {
-      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+      throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
     attentions.reportNext();
     checkState(record, access, readOnly);
   }
 
   /** Returns whether a reservation blocks the command. */
-  static boolean conflicts(LunRecord record, Access access, NexusSession who) {
+  static boolean conflicts(LunRecord record, CommandAccessType access, NexusSession who) {
     Optional<NexusSession> reserved = record.holds().reserved();
     if (reserved.isPresent()) {
-      return access != Access.IDENTITY
-          && access != Access.REGISTRATION
+      return access != CommandAccessType.IDENTITY
+          && access != CommandAccessType.REGISTRATION
           && !reserved.get().equals(who);
     }
     Reservations reservations = record.reservations();
@@ -69,18 +73,18 @@ final class CommandAdmission {
    */
   static Sense state(LunRecord record) {
     try {
-      checkState(record, Access.MEDIUM, false);
+      checkState(record, CommandAccessType.MEDIUM, false);
       return new Sense(0, 0);
     } catch (CheckCondition e) {
       return e.sense();
     }
   }
 
-  private static void checkState(LunRecord record, Access access, boolean readOnly)
+  private static void checkState(LunRecord record, CommandAccessType access, boolean readOnly)
       throws CheckCondition {
     if (record.sanitizing().isPresent()) {
       SanitizeState wipe = record.sanitizing().get();
-      if (!wipe.failed() || access != Access.SANITIZE) {
+      if (!wipe.failed() || access != CommandAccessType.SANITIZE) {
         throw new CheckCondition(wipe.sense());
       }
     }

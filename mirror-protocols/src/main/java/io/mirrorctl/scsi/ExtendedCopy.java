@@ -1,17 +1,17 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.COPY;
-import static io.mirrorctl.scsi.Access.NONE;
+import static io.mirrorctl.scsi.CommandAccessType.COPY;
+import static io.mirrorctl.scsi.CommandAccessType.NONE;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.CopyList;
-import io.mirrorctl.scsi.protocol.CopyResults;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ExtendedCopyParameters;
+import io.mirrorctl.scsi.protocol.ExtendedCopyResults;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -59,12 +59,14 @@ final class ExtendedCopy {
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * The COPY ABORTED sense for a unit or block that the initiator cannot see, or for a unit that this head does not currently serve.
+   * The COPY ABORTED sense for a unit or block that the initiator cannot see, or for a unit that
+   * this head does not currently serve.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 
   /**
-   * The COPY ABORTED sense for a copy that must not be retried, because a retry could read blocks that the copy has already overwritten.
+   * The COPY ABORTED sense for a copy that must not be retried, because a retry could read blocks
+   * that the copy has already overwritten.
    */
   private static final Sense NOT_RETRYABLE = new Sense(0xa, 0x0000);
 
@@ -87,17 +89,17 @@ final class ExtendedCopy {
     }
   }
 
-  private static ScsiResult copy(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult copy(ScsiTask task) throws ScsiStatusException, IOException {
     ByteBuffer data = task.parameters();
     if (data.limit() == 0) {
       return ScsiResult.GOOD;
     }
-    CopyList list = CopyList.read(data);
+    ExtendedCopyParameters list = ExtendedCopyParameters.read(data);
     List<Run> runs = new ArrayList<>();
-    for (CopyList.Segment segment : list.segments()) {
+    for (ExtendedCopyParameters.Segment segment : list.segments()) {
       runs.add(run(task, list, segment));
     }
-    CopyResults.Result result = task.unitNexus().copies().begin(list);
+    ExtendedCopyResults.Result result = task.unitNexus().copies().begin(list);
     boolean done = false;
     try {
       task.leave();
@@ -108,7 +110,7 @@ final class ExtendedCopy {
       done = true;
     } catch (CheckCondition e) {
       throw e;
-    } catch (Refusal
+    } catch (ScsiStatusException
         | ClientLease.ExpiredException
         | OutOfMemoryError e) { // These failures would cause the command to be retried.
       if (result.hasBegun()) {
@@ -121,7 +123,8 @@ final class ExtendedCopy {
     return ScsiResult.GOOD;
   }
 
-  private static Run run(ScsiTask task, CopyList list, CopyList.Segment segment)
+  private static Run run(
+      ScsiTask task, ExtendedCopyParameters list, ExtendedCopyParameters.Segment segment)
       throws CheckCondition {
     LogicalUnit from = unit(task, list, segment.from());
     LogicalUnit to = unit(task, list, segment.to());
@@ -138,7 +141,8 @@ final class ExtendedCopy {
         length);
   }
 
-  private static LogicalUnit unit(ScsiTask task, CopyList list, int index) throws CheckCondition {
+  private static LogicalUnit unit(ScsiTask task, ExtendedCopyParameters list, int index)
+      throws CheckCondition {
     if (index < list.units().size()) {
       long wanted = list.units().get(index);
       List<LogicalUnit> found =
@@ -161,8 +165,8 @@ final class ExtendedCopy {
     return first * unit.blockSize();
   }
 
-  private static void copy(ScsiTask task, Run run, CopyResults.Result result)
-      throws Refusal, IOException {
+  private static void copy(ScsiTask task, Run run, ExtendedCopyResults.Result result)
+      throws ScsiStatusException, IOException {
     var units = new CopyUnits(task.nexus().session(), run.from(), run.to());
     BlockDevice source = run.from().device();
     BlockDevice destination = run.to().device();
@@ -198,7 +202,7 @@ final class ExtendedCopy {
   }
 
   private static ScsiResult status(ScsiTask task) throws CheckCondition {
-    CopyResults.Result result =
+    ExtendedCopyResults.Result result =
         task.unitNexus()
             .copies()
             .find(task.cdb().u8(LIST_ID_AT))
@@ -207,26 +211,34 @@ final class ExtendedCopy {
   }
 
   private static ScsiResult parameters(ScsiTask task) {
-    byte[] types = {CopyList.BLOCK_TO_BLOCK, (byte) CopyList.IDENTIFICATION};
+    byte[] types = {
+      ExtendedCopyParameters.BLOCK_TO_BLOCK, (byte) ExtendedCopyParameters.IDENTIFICATION
+    };
     ByteBuffer data = ByteBuffer.allocate(44 + types.length);
     data.putInt(0, data.limit() - Integer.BYTES);
     data.put(4, (byte) 1); // SNLID: a list needs no identifier.
-    data.putShort(8, (short) CopyList.MAX_UNITS).putShort(10, (short) CopyList.MAX_SEGMENTS);
-    data.putInt(12, CopyList.MAX_BYTES);
+    data.putShort(8, (short) ExtendedCopyParameters.MAX_UNITS)
+        .putShort(10, (short) ExtendedCopyParameters.MAX_SEGMENTS);
+    data.putInt(12, ExtendedCopyParameters.MAX_BYTES);
     data.putInt(16, 0xffff * task.unit().blockSize()); // Maximum segment length
     // Maximum number of concurrent copies
-    data.putShort(34, (short) CopyResults.MAX_RESULTS).put(36, (byte) CopyResults.MAX_RESULTS);
+    data.putShort(34, (short) ExtendedCopyResults.MAX_RESULTS)
+        .put(36, (byte) ExtendedCopyResults.MAX_RESULTS);
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
     data.put(43, (byte) types.length).put(44, types);
     return ScsiResult.of(data, task.cdb().u32(LENGTH_AT));
   }
 
   /**
-   * The source and destination units of a copy, which may be the same unit. Each piece of the copy locks the LUN records of both units against changes. To avoid deadlock, all commands take these locks in the same order. Each piece is checked against the records as a read of the source and a write of the destination.
+   * The source and destination units of a copy, which may be the same unit. Each piece of the copy
+   * locks the LUN records of both units against changes. To avoid deadlock, all commands take these
+   * locks in the same order. Each piece is checked against the records as a read of the source and
+   * a write of the destination.
    */
   private static final class CopyUnits {
     /**
-     * The COPY ABORTED sense for a source or destination unit that has refused or failed the read or write.
+     * The COPY ABORTED sense for a source or destination unit that has refused or failed the read
+     * or write.
      */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 
@@ -250,9 +262,10 @@ final class ExtendedCopy {
 
     /**
      * Runs a piece of the copy while the LUN records of both units are locked against changes.
+     *
      * @throws CheckCondition if a unit refuses the access
      */
-    void run(Piece piece) throws Refusal, IOException {
+    void run(Piece piece) throws ScsiStatusException, IOException {
       boolean fromFirst = from.shape().identity().compareTo(to.shape().identity()) <= 0;
       List<LogicalUnit> inOrder =
           from == to ? List.of(to) : fromFirst ? List.of(from, to) : List.of(to, from);
@@ -261,7 +274,7 @@ final class ExtendedCopy {
         for (LogicalUnit unit : inOrder) {
           LunRecord record = unit.state().enter();
           entered.add(unit);
-          judge(record, unit, unit == to ? Access.WRITE : Access.READ);
+          checkAccess(record, unit, unit == to ? CommandAccessType.WRITE : CommandAccessType.READ);
         }
         piece.run();
       } catch (ClientLease.ExpiredException e) {
@@ -269,20 +282,21 @@ final class ExtendedCopy {
       } catch (IOException e) {
         throw new CheckCondition(TARGET_FAILED);
       } catch (InterruptedException e) {
-        throw Refusal.interrupted();
+        throw ScsiStatusException.interrupted();
       } finally {
         entered.forEach(unit -> unit.state().leave());
       }
     }
 
-    private void judge(LunRecord record, LogicalUnit unit, Access access) throws CheckCondition {
+    private void checkAccess(LunRecord record, LogicalUnit unit, CommandAccessType access)
+        throws CheckCondition {
       if (unit.isElsewhere(record)
           || !unit.shownGroups().of(record, who.registrant().port()).state().isActive()) {
         throw new CheckCondition(NOT_REACHABLE);
       }
       try {
         CommandAdmission.check(record, access, unit.shape().readOnly(), who, NO_ATTENTIONS);
-      } catch (Refusal e) {
+      } catch (ScsiStatusException e) {
         throw new CheckCondition(TARGET_FAILED);
       }
     }

@@ -4,8 +4,8 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.NexusSession;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -13,7 +13,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /** A command that is being forwarded to the master of its unit. */
-class ForwardedTask implements MasterPath.ForwardedCommand {
+class ForwardedTask implements MasterForwardingPath.ForwardedCommand {
   private final ScsiTask task;
 
   /**
@@ -25,8 +25,10 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
     this.task = task;
   }
 
-  /** Forwards the command to the master without blocking; see {@link MasterPath#start}. */
-  final boolean start(MasterPath master, Batch batch) {
+  /**
+   * Forwards the command to the master without blocking; see {@link MasterForwardingPath#start}.
+   */
+  final boolean start(MasterForwardingPath master, Batch batch) {
     return !task.opcode().isOnce() && isStillAwaited() && master.start(batch, this);
   }
 
@@ -34,13 +36,14 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
    * Forwards the command to the master and waits for the result. Returns null if the initiator must
    * confirm again that it is still waiting for the command.
    */
-  final @Nullable ScsiResult execute(MasterPath master) throws Refusal, IOException {
+  final @Nullable ScsiResult execute(MasterForwardingPath master)
+      throws ScsiStatusException, IOException {
     if (!isStillAwaited()) {
       return null;
     }
     try {
       return master.execute(this);
-    } catch (MasterPath.LostException e) {
+    } catch (MasterForwardingPath.LostException e) {
       if (task.opcode().isOnce()) {
         throw new CheckCondition(DeviceErrors.FINAL);
       }
@@ -49,7 +52,8 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
   }
 
   /**
-   * Returns whether the initiator is still waiting for the command. This check does not mark the command as started, because the master performs the final check before it modifies data.
+   * Returns whether the initiator is still waiting for the command. This check does not mark the
+   * command as started, because the master performs the final check before it modifies data.
    */
   private boolean isStillAwaited() {
     return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);

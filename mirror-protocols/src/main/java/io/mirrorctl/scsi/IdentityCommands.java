@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.IDENTITY;
-import static io.mirrorctl.scsi.Access.MEDIUM;
+import static io.mirrorctl.scsi.CommandAccessType.IDENTITY;
+import static io.mirrorctl.scsi.CommandAccessType.MEDIUM;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import io.mirrorctl.scsi.protocol.CheckCondition;
@@ -53,7 +53,8 @@ final class IdentityCommands {
   private IdentityCommands() {}
 
   /**
-   * Reports the state of the unit. No sense data is ever pending, because sense data is always returned with the command that caused it.
+   * Reports the state of the unit. No sense data is ever pending, because sense data is always
+   * returned with the command that caused it.
    */
   private static ScsiResult requestSense(ScsiTask task) {
     Sense sense = task.hasUnit() ? state(task) : Sense.NO_UNIT;
@@ -74,7 +75,7 @@ final class IdentityCommands {
       if (!task.hasUnit()) {
         throw new CheckCondition(Sense.inCdb(2));
       }
-      return ScsiResult.of(VitalPages.page(page, task), task.cdb().u16(3));
+      return ScsiResult.of(VitalProductDataPages.page(page, task), task.cdb().u16(3));
     }
     if (page != 0) {
       throw new CheckCondition(Sense.inCdb(2));
@@ -114,7 +115,7 @@ final class IdentityCommands {
     if (!task.cdb().has(14, 1) && task.cdb().u64(2) != 0) {
       throw new CheckCondition(Sense.inCdb(2));
     }
-    UnitProperties shape = task.unit().shape();
+    LogicalUnitProperties shape = task.unit().shape();
     ByteBuffer data = ByteBuffer.allocate(32);
     data.putLong(task.unit().blocks() - 1).putInt(shape.blockSize()).put((byte) 0);
     data.put((byte) Integer.numberOfTrailingZeros(shape.physicalBlockSize() / shape.blockSize()));

@@ -5,19 +5,19 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.LunNexusState.UnflushedLosses;
 import io.mirrorctl.scsi.TargetPortGroupCommands.MasterChoice;
-import io.mirrorctl.scsi.UnitNexus.UnflushedLosses;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunState;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
-import io.mirrorctl.scsi.state.SessionHolds;
+import io.mirrorctl.scsi.state.SessionReservations;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -39,7 +39,7 @@ public final class LogicalUnit {
           LunRecord.Cause.START, LunRecord.Cause.RESET, LunRecord.Cause.PREEMPT_AND_ABORT);
 
   private final BlockDevice device;
-  private final UnitProperties shape;
+  private final LogicalUnitProperties shape;
   private final LunState state;
   private final PortGroups groups;
   private final PortGroupStateTracker shownGroups;
@@ -52,21 +52,20 @@ public final class LogicalUnit {
   private final AtomicLong blocks;
 
   /**
-   * The nexuses that logged in while the unit had no size. Their initiators may have registered the disk with a capacity of 0, and must be notified when the size is known.
+   * The nexuses that logged in while the unit had no size. Their initiators may have registered the
+   * disk with a capacity of 0, and must be notified when the size is known.
    */
-  private final Set<UnitNexus> withoutSize = ConcurrentHashMap.newKeySet();
+  private final Set<LunNexusState> withoutSize = ConcurrentHashMap.newKeySet();
 
-  private final Set<UnitNexus> nexuses = ConcurrentHashMap.newKeySet();
+  private final Set<LunNexusState> nexuses = ConcurrentHashMap.newKeySet();
   private final UnflushedLosses losses;
-  private final LongWrites longWrites;
+  private final SplitWriteRangeLock longWrites;
 
-  /**
-   * The version of the last LUN record change that may have aborted commands.
-   */
+  /** The version of the last LUN record change that may have aborted commands. */
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
-  public LogicalUnit(BlockDevice device, UnitProperties shape, LunState state, Env env) {
+  public LogicalUnit(BlockDevice device, LogicalUnitProperties shape, LunState state, Env env) {
     this(device, shape, state, PortGroups.ONE_HEAD, env);
   }
 
@@ -79,7 +78,7 @@ public final class LogicalUnit {
    * @param groups the port groups of the heads that serve the unit
    */
   public LogicalUnit(
-      BlockDevice device, UnitProperties shape, LunState state, PortGroups groups, Env env) {
+      BlockDevice device, LogicalUnitProperties shape, LunState state, PortGroups groups, Env env) {
     checkArgument(
         shape.blockSize() % device.blockSizes().minimum() == 0,
         "%s cannot have blocks of %s bytes",
@@ -94,9 +93,9 @@ public final class LogicalUnit {
     this.shownGroups = new PortGroupStateTracker(groups, this, state.record(), env);
     this.masterWish = new MasterChoice(env);
     this.sanitizer = new Sanitizer(this, env);
-    this.longWrites = new LongWrites(env);
+    this.longWrites = new SplitWriteRangeLock(env);
     this.lastAbort = state.record().version();
-    state.listen(this::tell);
+    state.listen(this::raiseAttention);
     sanitizer.resume();
   }
 
@@ -104,8 +103,8 @@ public final class LogicalUnit {
    * Queues a unit attention for each nexus of the given target, or of all targets if the target is
    * null.
    */
-  void tell(int attention, @Nullable ScsiTarget by) {
-    for (UnitNexus one : nexuses) {
+  void raiseAttention(int attention, @Nullable ScsiTarget by) {
+    for (LunNexusState one : nexuses) {
       if (by == null || one.nexus().target() == by) {
         one.attentions().add(attention);
       }
@@ -117,7 +116,7 @@ public final class LogicalUnit {
    * session.
    */
   void notifyAllExcept(Optional<NexusSession> but, int attention) {
-    for (UnitNexus one : nexuses) {
+    for (LunNexusState one : nexuses) {
       Registrant who = one.nexus().session().registrant();
       if (but.isEmpty() || !but.get().registrant().equals(who)) {
         one.attentions().add(attention);
@@ -125,7 +124,7 @@ public final class LogicalUnit {
     }
   }
 
-  private void tell(LunRecord old, LunRecord now) {
+  private void raiseAttention(LunRecord old, LunRecord now) {
     if (ABORTING.contains(now.change().cause())) {
       lastAbort = now.version();
     }
@@ -136,7 +135,7 @@ public final class LogicalUnit {
     if (now.sanitizing().isPresent()) {
       sanitizer.resume(); // This head may have become the master.
     }
-    for (UnitNexus one : nexuses) {
+    for (LunNexusState one : nexuses) {
       NexusSession session = one.nexus().session();
       one.attentions().add(old, now, session);
       if (isAborted(old, now, session) || isResetElsewhere(now.change(), one.nexus())) {
@@ -153,7 +152,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether the change is a reset that another head executed, so that the commands of this nexus still have to be aborted here. Forwarded commands are excluded, because the head that owns their session aborts them.
+   * Returns whether the change is a reset that another head executed, so that the commands of this
+   * nexus still have to be aborted here. Forwarded commands are excluded, because the head that
+   * owns their session aborts them.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -162,13 +163,15 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether commands may have been aborted since the given version of the LUN record. A version higher than the current version comes from an earlier record that was lost, so the result is then true.
+   * Returns whether commands may have been aborted since the given version of the LUN record. A
+   * version higher than the current version comes from an earlier record that was lost, so the
+   * result is then true.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();
   }
 
-  public UnitProperties shape() {
+  public LogicalUnitProperties shape() {
     return shape;
   }
 
@@ -195,10 +198,10 @@ public final class LogicalUnit {
   }
 
   /** Returns the refusal that initiators receive when this head cannot reach the medium. */
-  Refusal notReady() {
+  ScsiStatusException notReady() {
     // Another head is about to become the master, and the retry will be forwarded to it.
     if (groups.proxy() != null) {
-      return new Refusal(ScsiStatus.BUSY);
+      return new ScsiStatusException(ScsiStatus.BUSY);
     }
     return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
   }
@@ -223,7 +226,7 @@ public final class LogicalUnit {
     return sanitizer;
   }
 
-  LongWrites longWrites() {
+  SplitWriteRangeLock longWrites() {
     return longWrites;
   }
 
@@ -242,7 +245,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * Records the number of blocks that the master reports. This head uses the reported number while it cannot reach the device.
+   * Records the number of blocks that the master reports. This head uses the reported number while
+   * it cannot reach the device.
    */
   void onMasterCapacity(long now) {
     if (blocks() == 0) {
@@ -253,7 +257,7 @@ public final class LogicalUnit {
   private void updateCapacity(long now) {
     long before = blocks.get();
     if (now != before && now > 0 && blocks.compareAndSet(before, now) && before > 0) {
-      tell(UnitAttentions.CAPACITY_CHANGED, null);
+      raiseAttention(UnitAttentions.CAPACITY_CHANGED, null);
     }
     if (now > 0 && !withoutSize.isEmpty()) {
       withoutSize.forEach(nexus -> nexus.attentions().add(UnitAttentions.CAPACITY_CHANGED));
@@ -261,12 +265,12 @@ public final class LogicalUnit {
     }
   }
 
-  /** Returns the tracker for lost unflushed writes; see {@link UnitNexus#flush}. */
+  /** Returns the tracker for lost unflushed writes; see {@link LunNexusState#flush}. */
   UnflushedLosses losses() {
     return losses;
   }
 
-  void joined(UnitNexus nexus) {
+  void joined(LunNexusState nexus) {
     // Earlier changes must not be reported to the new nexus.
     shownGroups.reportChanges(state.record(), Optional.empty());
     if (device.sizeBytes() == 0 && groups.proxy() == null) {
@@ -275,7 +279,7 @@ public final class LogicalUnit {
     nexuses.add(nexus);
   }
 
-  void left(UnitNexus nexus) {
+  void left(LunNexusState nexus) {
     nexuses.remove(nexus);
     withoutSize.remove(nexus);
   }
@@ -288,7 +292,7 @@ public final class LogicalUnit {
    */
   Nexus.PendingAbort reset(TargetNexus by) {
     var ending = new ArrayList<TaskSet>();
-    for (UnitNexus one : nexuses) {
+    for (LunNexusState one : nexuses) {
       boolean own = one.nexus().equals(by);
       ending.add(
           one.abortTasks(own ? ScsiResult.UNANSWERED : ScsiResult.of(ScsiStatus.TASK_ABORTED)));
@@ -297,26 +301,26 @@ public final class LogicalUnit {
       for (TaskSet tasks : ending) {
         tasks.awaitIdle();
       }
-      endHolds(by);
+      clearStateAfterReset(by);
     };
   }
 
-  private void endHolds(TargetNexus by) throws InterruptedException, TimeoutException {
+  private void clearStateAfterReset(TargetNexus by) throws InterruptedException, TimeoutException {
     try {
       LunRecord _ =
           state.change(
               new LunRecord.Change(LunRecord.Cause.RESET, Optional.of(by.session())),
               LogicalUnit::afterReset);
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       throw new TimeoutException("the device has not completed its outstanding commands");
     }
   }
 
   private static LunRecord afterReset(LunRecord record) {
-    SessionHolds holds = record.holds();
+    SessionReservations holds = record.holds();
     return record
         .with(record.savedModes(), record.savedModes())
-        .with(new SessionHolds(Optional.empty(), ImmutableSet.of(), holds.ejected()));
+        .with(new SessionReservations(Optional.empty(), ImmutableSet.of(), holds.ejected()));
   }
 
   @Override

@@ -6,14 +6,15 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * The block I/O of one command. This class reads and writes the command's blocks and, after a medium error, locates the first bad block.
+ * The block I/O of one command. This class reads and writes the command's blocks and, after a
+ * medium error, locates the first bad block.
  */
 final class MediumIo {
   /** The size of each read for callers that do not keep the data. */
@@ -49,15 +50,17 @@ final class MediumIo {
      *
      * @param at the offset of the piece in bytes from the start of the command's range
      */
-    void run(long at, int length) throws Refusal, IOException;
+    void run(long at, int length) throws ScsiStatusException, IOException;
   }
 
   /**
-   * Executes a long command piece by piece. An abort or a change of the LUN record can take effect between two pieces, and the remaining pieces may then be refused.
+   * Executes a long command piece by piece. An abort or a change of the LUN record can take effect
+   * between two pieces, and the remaining pieces may then be refused.
+   *
    * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */
   static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
-      throws Refusal, IOException {
+      throws ScsiStatusException, IOException {
     for (long at = 0; at < bytes; at += longest) {
       if (at > 0) {
         task.enterAgain();
@@ -71,16 +74,16 @@ final class MediumIo {
   }
 
   /** Fills the buffer from the start of the command's range. */
-  void read(ByteBuffer into) throws Refusal, IOException {
+  void read(ByteBuffer into) throws ScsiStatusException, IOException {
     all(into, device::read);
   }
 
   /** Writes the buffer to the start of the command's range. */
-  void write(ByteBuffer from, Set<WriteOption> options) throws Refusal, IOException {
+  void write(ByteBuffer from, Set<WriteOption> options) throws ScsiStatusException, IOException {
     all(from, (offset, part) -> device.write(offset, part, options));
   }
 
-  private void all(ByteBuffer buffer, Request request) throws Refusal, IOException {
+  private void all(ByteBuffer buffer, Request request) throws ScsiStatusException, IOException {
     ByteBuffer parts = buffer.duplicate();
     inPieces(
         task,
@@ -96,14 +99,14 @@ final class MediumIo {
      *
      * @param at the offset of the part in bytes from the start of the range
      */
-    void at(int at, ByteBuffer part) throws Refusal;
+    void at(int at, ByteBuffer part) throws ScsiStatusException;
   }
 
   /**
    * Reads the given number of bytes, however large, from the start of the command's range, and
    * passes them to the callback in parts.
    */
-  void scan(long bytes, Inspector look) throws Refusal, IOException {
+  void scan(long bytes, Inspector look) throws ScsiStatusException, IOException {
     if (bytes == 0) {
       return;
     }
@@ -124,10 +127,11 @@ final class MediumIo {
   }
 
   /**
-   * Executes the request for the given number of bytes from the buffer's position. After a medium error, this method bisects the range to find the first bad block.
+   * Executes the request for the given number of bytes from the buffer's position. After a medium
+   * error, this method bisects the range to find the first bad block.
    */
   private void run(long offset, ByteBuffer buffer, int length, Request request)
-      throws Refusal, IOException {
+      throws ScsiStatusException, IOException {
     int from = buffer.position();
     try {
       request.run(offset, buffer.limit(from + length));

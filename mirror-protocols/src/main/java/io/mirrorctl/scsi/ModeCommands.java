@@ -1,12 +1,12 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.READ_SETTINGS;
-import static io.mirrorctl.scsi.Access.WRITE_SETTINGS;
+import static io.mirrorctl.scsi.CommandAccessType.READ_SETTINGS;
+import static io.mirrorctl.scsi.CommandAccessType.WRITE_SETTINGS;
 
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -44,9 +44,7 @@ final class ModeCommands {
 
   private static final int WRITE_PROTECTED = 0x80;
 
-  /**
-   * The flag that tells initiators that the DPO and FUA bits are supported.
-   */
+  /** The flag that tells initiators that the DPO and FUA bits are supported. */
   private static final int DPO_FUA = 0x10;
 
   private static final int MAX_BYTES = 256;
@@ -95,7 +93,7 @@ final class ModeCommands {
     }
   }
 
-  private static ScsiResult select(ScsiTask task, int header) throws Refusal {
+  private static ScsiResult select(ScsiTask task, int header) throws ScsiStatusException {
     if (!task.cdb().has(1, STANDARD_PAGES)) {
       throw new CheckCondition(Sense.inCdb(1, 4));
     }

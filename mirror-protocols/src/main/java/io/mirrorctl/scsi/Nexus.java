@@ -48,7 +48,9 @@ public interface Nexus extends Closeable {
   Optional<PendingAbort> abortTasks(long lun);
 
   /**
-   * Resets a unit (LOGICAL UNIT RESET). This method aborts the commands of all nexuses, like {@link #abortTasks}, and then resets the unit's volatile state, such as unsaved mode pages.
+   * Resets a unit (LOGICAL UNIT RESET). This method aborts the commands of all nexuses, like {@link
+   * #abortTasks}, and then resets the unit's volatile state, such as unsaved mode pages.
+   *
    * @return the commands being aborted, or empty if there is no such unit
    */
   Optional<PendingAbort> reset(long lun);
@@ -57,19 +59,23 @@ public interface Nexus extends Closeable {
   PendingAbort resetAll();
 
   /**
-   * Releases the session's holds on all heads. A hold is state that lasts only as long as the initiator's connection, such as a RESERVE reservation or a prevented medium removal. Call this method after the initiator's commands have ended and before the logout response is sent. Holds that cannot be released now are released soon after {@link #close}.
+   * Releases the session's holds on all heads. A hold is state that lasts only as long as the
+   * initiator's connection, such as a RESERVE reservation or a prevented medium removal. Call this
+   * method after the initiator's commands have ended and before the logout response is sent. Holds
+   * that cannot be released now are released soon after {@link #close}.
    */
   void free() throws InterruptedException;
 
   /**
-   * Handles the loss of the initiator (SCSI: I_T nexus loss). The session's holds, such as a RESERVE reservation, are released immediately or soon. The initiator's commands must have ended.
+   * Handles the loss of the initiator (SCSI: I_T nexus loss). The session's holds, such as a
+   * RESERVE reservation, are released immediately or soon. The initiator's commands must have
+   * ended.
+   *
    * @return a future that completes when the holds have been released on all heads
    */
   CompletableFuture<Void> leave();
 
-  /**
-   * Calls {@link #leave} and ignores the returned future.
-   */
+  /** Calls {@link #leave} and ignores the returned future. */
   @Override
   default void close() {
     CompletableFuture<Void> _ = leave();

@@ -5,8 +5,8 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import java.io.IOException;
 import java.util.HexFormat;
@@ -34,7 +34,7 @@ final class Opcode {
 
   private final long unusedTail;
 
-  private final Access access;
+  private final CommandAccessType access;
   private final Handler handler;
   private Predicate<LogicalUnit> units = unit -> true;
   private AccessState worst;
@@ -51,7 +51,7 @@ final class Opcode {
   interface Amount {
     Amount NONE = task -> 0;
 
-    /** All blocks that the CDB specifies, without a limit; see {@link LongCommand}. */
+    /** All blocks that the CDB specifies, without a limit; see {@link OversizedCommandSplitter}. */
     Amount BLOCKS = ScsiTask::bytes;
 
     /**
@@ -84,7 +84,7 @@ final class Opcode {
     long of(ScsiTask task) throws CheckCondition;
   }
 
-  private Opcode(String name, byte[] usage, int action, Access access, Handler handler) {
+  private Opcode(String name, byte[] usage, int action, CommandAccessType access, Handler handler) {
     this.name = name;
     this.usage = new Cdb(usage);
     this.length = usage.length;
@@ -107,16 +107,14 @@ final class Opcode {
    *     set is rejected. The first byte is the opcode. A {@code /} before the second byte means
    *     that its lower five bits are the service action
    */
-  static Opcode of(String name, String usage, Access access, Handler handler) {
+  static Opcode of(String name, String usage, CommandAccessType access, Handler handler) {
     byte[] bits = HexFormat.of().parseHex(usage.replaceAll("[ /]", ""));
     int action = usage.startsWith("/", 2) ? bits[1] & ACTION : -1;
     return new Opcode(name, bits, action, access, handler);
   }
 
-  /**
-   * Restricts the command to units whose properties match the predicate.
-   */
-  Opcode where(Predicate<UnitProperties> some) {
+  /** Restricts the command to units whose properties match the predicate. */
+  Opcode where(Predicate<LogicalUnitProperties> some) {
     units = unit -> some.test(unit.shape());
     return this;
   }
@@ -170,7 +168,8 @@ final class Opcode {
   }
 
   /**
-   * Declares that the master must execute the command, because the command needs state that only the master has or can access. Commands that need the medium do not require this declaration.
+   * Declares that the master must execute the command, because the command needs state that only
+   * the master has or can access. Commands that need the medium do not require this declaration.
    */
   Opcode atMaster() {
     atMaster = true;
@@ -211,7 +210,7 @@ final class Opcode {
     return usage;
   }
 
-  Access access() {
+  CommandAccessType access() {
     return access;
   }
 
@@ -243,14 +242,16 @@ final class Opcode {
   }
 
   /**
-   * Returns whether the command is not idempotent, so that initiators must not retry it after an unknown outcome.
+   * Returns whether the command is not idempotent, so that initiators must not retry it after an
+   * unknown outcome.
    */
   boolean isOnce() {
     return once;
   }
 
   /**
-   * Returns whether the command must be forwarded to the master in proxy mode, in which only the master accesses the medium.
+   * Returns whether the command must be forwarded to the master in proxy mode, in which only the
+   * master accesses the medium.
    */
   boolean isForMaster() {
     return atMaster || access.needsMedium();
@@ -302,7 +303,7 @@ final class Opcode {
      *
      * @throws IOException if the device fails; the initiator receives the corresponding sense data
      */
-    ScsiResult run(ScsiTask task) throws Refusal, IOException;
+    ScsiResult run(ScsiTask task) throws ScsiStatusException, IOException;
   }
 
   /** Starts a command in a batch with other commands, without a thread that waits for it. */

@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.IDENTITY;
+import static io.mirrorctl.scsi.CommandAccessType.IDENTITY;
 
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.scsi.protocol.Cdb;
@@ -18,9 +18,9 @@ final class OpcodeTable {
   /** All entries, sorted by operation code and service action. */
   static final List<Opcode> ALL =
       Stream.of(
-              AtomicUpdates.COMMANDS,
+              AtomicWriteCommands.COMMANDS,
               Blocks.COMMANDS,
-              Caching.COMMANDS,
+              CacheCommands.COMMANDS,
               ScsiDiagnostics.COMMANDS,
               ExtendedCopy.COMMANDS,
               IdentityCommands.COMMANDS,
@@ -32,7 +32,7 @@ final class OpcodeTable {
               SanitizeCommands.COMMANDS,
               SupportedOpcodes.COMMANDS,
               TargetPortGroupCommands.COMMANDS,
-              Verification.COMMANDS,
+              VerifyCommands.COMMANDS,
               WriteSame.COMMANDS)
           .flatMap(List::stream)
           .sorted(Comparator.comparingInt(Opcode::code).thenComparingInt(Opcode::action))
@@ -43,7 +43,7 @@ final class OpcodeTable {
       Opcode.of(
           "unknown command",
           "ff",
-          Access.NONE,
+          CommandAccessType.NONE,
           task -> {
             throw new CheckCondition(INVALID_OPCODE);
           });

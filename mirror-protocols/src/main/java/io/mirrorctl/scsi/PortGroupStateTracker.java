@@ -8,8 +8,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.PortGroup;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
@@ -21,13 +21,16 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A tracker of the port group states that a unit has reported to its initiators. Initiators are notified of every state change. A command is refused if the state of its port group does not allow the command.
+ * A tracker of the port group states that a unit has reported to its initiators. Initiators are
+ * notified of every state change. A command is refused if the state of its port group does not
+ * allow the command.
  *
  * <p>Threading: thread-safe.
  */
 final class PortGroupStateTracker {
   /**
-   * How long a transitioning group responds with BUSY instead of reporting its state. The delay is needed because Linux fails paths that report the transitioning state.
+   * How long a transitioning group responds with BUSY instead of reporting its state. The delay is
+   * needed because Linux fails paths that report the transitioning state.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -64,6 +67,7 @@ final class PortGroupStateTracker {
 
   /**
    * Notifies all nexuses of any state changes.
+   *
    * @param record the LUN record, which must not change during the call
    * @param by the session whose command caused the change; this session is not notified
    */
@@ -94,9 +98,7 @@ final class PortGroupStateTracker {
     return groups.stream().collect(toImmutableMap(PortGroup::tag, PortGroup::state));
   }
 
-  /**
-   * Returns the group of a port. While the LUN record is lost, every group is unavailable.
-   */
+  /** Returns the group of a port. While the LUN record is lost, every group is unavailable. */
   PortGroup of(LunRecord record, TargetPort port) {
     PortGroup group = find(groups.by(record), port);
     return unit.state().isLost()
@@ -116,13 +118,13 @@ final class PortGroupStateTracker {
 
   /** Refuses a command that the group of its target port does not accept in its current state. */
   void check(LunRecord record, Opcode opcode, TargetPort port, UnitAttentions attentions)
-      throws Refusal {
+      throws ScsiStatusException {
     AccessState state = of(record, port).state();
     if (opcode.isAcceptedIn(state)) {
       return;
     }
     if (state == AccessState.TRANSITIONING && isNew(state, port)) {
-      throw new Refusal(ScsiStatus.BUSY);
+      throw new ScsiStatusException(ScsiStatus.BUSY);
     }
     attentions.reportNext();
     throw new CheckCondition(requireNonNull(REASONS.get(state)));

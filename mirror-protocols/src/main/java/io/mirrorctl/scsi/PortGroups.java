@@ -38,7 +38,10 @@ public interface PortGroups {
       };
 
   /**
-   * Returns the port groups that a LUN record defines, in ascending tag order. The result is the same on all heads, except that each head may learn at a different time which heads are unreachable. This method is called for each command, so it returns the same list as long as nothing has changed.
+   * Returns the port groups that a LUN record defines, in ascending tag order. The result is the
+   * same on all heads, except that each head may learn at a different time which heads are
+   * unreachable. This method is called for each command, so it returns the same list as long as
+   * nothing has changed.
    *
    * <p>An unreachable head keeps its group; a new head may add a group.
    */
@@ -51,23 +54,32 @@ public interface PortGroups {
   boolean isMaster(LunRecord record);
 
   /**
-   * Returns the path over which commands that need the medium are forwarded to the master. Returns null if each head accesses the medium itself. Always returns the same object.
+   * Returns the path over which commands that need the medium are forwarded to the master. Returns
+   * null if each head accesses the medium itself. Always returns the same object.
    */
-  default @Nullable MasterPath proxy() {
+  default @Nullable MasterForwardingPath proxy() {
     return null;
   }
 
   /**
-   * Returns the path to another head that also accesses the medium directly, or null if there is none. This head can forward a command there instead of waiting for a range that the other head owns; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the same object.
+   * Returns the path to another head that also accesses the medium directly, or null if there is
+   * none. This head can forward a command there instead of waiting for a range that the other head
+   * owns; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the same object.
    */
-  default @Nullable MasterPath neighbour() {
+  default @Nullable MasterForwardingPath neighbour() {
     return null;
   }
 
   /**
-   * Returns the LUN record in which the head of the given group is the master, as an initiator requests with SET TARGET PORT GROUPS. {@link #by} must reflect the change afterwards. The preferred head does not change, because the operator chooses that head, whereas Linux sends the command at every path switch. This method is called while no command is executing in the unit on any head, and the new record takes effect on all heads simultaneously.
+   * Returns the LUN record in which the head of the given group is the master, as an initiator
+   * requests with SET TARGET PORT GROUPS. {@link #by} must reflect the change afterwards. The
+   * preferred head does not change, because the operator chooses that head, whereas Linux sends the
+   * command at every path switch. This method is called while no command is executing in the unit
+   * on any head, and the new record takes effect on all heads simultaneously.
+   *
    * @param group a group returned by {@link #by}
-   * @return the same record if that head is already the master; empty if it cannot become the master now
+   * @return the same record if that head is already the master; empty if it cannot become the
+   *     master now
    */
   Optional<LunRecord> master(LunRecord record, int group);
 }

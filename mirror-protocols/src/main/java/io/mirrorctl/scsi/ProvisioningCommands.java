@@ -1,14 +1,14 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.READ;
-import static io.mirrorctl.scsi.Access.WRITE;
+import static io.mirrorctl.scsi.CommandAccessType.READ;
+import static io.mirrorctl.scsi.CommandAccessType.WRITE;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.protocol.UnmapList;
 import java.io.IOException;
@@ -25,7 +25,7 @@ final class ProvisioningCommands {
   static final List<Opcode> COMMANDS =
       List.of(
           Opcode.of("UNMAP", "42 00 00000000 1f ffff 00", WRITE, ProvisioningCommands::unmap)
-              .where(UnitProperties::thin)
+              .where(LogicalUnitProperties::thin)
               .listing()
               .taking(task -> task.cdb().u16(7)),
           Opcode.of(
@@ -38,7 +38,8 @@ final class ProvisioningCommands {
   private static final int ALLOCATION_AT = 10;
 
   /**
-   * The number of bytes that UNMAP processes in one step. A step takes less than a second even if the device has to write the zeroes.
+   * The number of bytes that UNMAP processes in one step. A step takes less than a second even if
+   * the device has to write the zeroes.
    */
   private static final int PIECE_BYTES = 32 << 20;
 
@@ -47,7 +48,7 @@ final class ProvisioningCommands {
   /**
    * Executes UNMAP. The blocks read as zeroes afterwards, whichever commands the device supports.
    */
-  private static ScsiResult unmap(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult unmap(ScsiTask task) throws ScsiStatusException, IOException {
     LogicalUnit unit = task.unit();
 
     UnmapList list = UnmapList.read(task.parameters(), unit.blocks());
@@ -65,7 +66,7 @@ final class ProvisioningCommands {
     return ScsiResult.GOOD;
   }
 
-  private static ScsiResult status(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult status(ScsiTask task) throws ScsiStatusException, IOException {
     LogicalUnit unit = task.unit();
     long all = unit.blocks();
     if (task.first() == all) {

@@ -20,8 +20,12 @@ public final class RemoteSession implements Closeable {
 
   /**
    * Accepts a command; see {@link Nexus#take}.
-   * @param unit the {@link UnitProperties#identity} of the command's unit
-   * @param version the version of the LUN record under which the other head admitted the command, or 0 if that head runs an earlier release. If any commands have been aborted since that version, this command changes nothing and its result is null. Only the other head knows whether this command was among the aborted ones.
+   *
+   * @param unit the {@link LogicalUnitProperties#identity} of the command's unit
+   * @param version the version of the LUN record under which the other head admitted the command,
+   *     or 0 if that head runs an earlier release. If any commands have been aborted since that
+   *     version, this command changes nothing and its result is null. Only the other head knows
+   *     whether this command was among the aborted ones.
    */
   public ScsiCommand take(UUID unit, byte[] cdb, long version) {
     ScsiCommand taken = nexus.take(unit, cdb, version);
@@ -39,7 +43,9 @@ public final class RemoteSession implements Closeable {
   }
 
   /**
-   * Records that the session sends no more commands. Commands that the session has already sent may still be accepted. The session's reservations and other state remain, because the session continues at its own head.
+   * Records that the session sends no more commands. Commands that the session has already sent may
+   * still be accepted. The session's reservations and other state remain, because the session
+   * continues at its own head.
    */
   @Override
   public void close() {

@@ -1,13 +1,13 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.NONE;
-import static io.mirrorctl.scsi.Access.REMOVAL;
+import static io.mirrorctl.scsi.CommandAccessType.NONE;
+import static io.mirrorctl.scsi.CommandAccessType.REMOVAL;
 
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -46,7 +46,7 @@ final class RemovableMediumCommands {
    * Executes START STOP UNIT. A mirror has nothing to start or stop; its medium is only either
    * loaded or ejected.
    */
-  private static ScsiResult startOrStop(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult startOrStop(ScsiTask task) throws ScsiStatusException, IOException {
     Cdb cdb = task.cdb();
     boolean start = cdb.has(FLAGS_AT, START);
     if (cdb.has(FLAGS_AT, POWER_CONDITION)) {
@@ -72,7 +72,7 @@ final class RemovableMediumCommands {
     return record.with(record.holds().ejectedBy(Optional.empty()));
   }
 
-  private static LunRecord eject(LunRecord record, ScsiTask task) throws Refusal {
+  private static LunRecord eject(LunRecord record, ScsiTask task) throws ScsiStatusException {
     checkNoReservationConflict(record, task);
     checkNotPrevented(record);
     return record.holds().ejected().isPresent()
@@ -86,13 +86,15 @@ final class RemovableMediumCommands {
     }
   }
 
-  private static void checkNoReservationConflict(LunRecord record, ScsiTask task) throws Refusal {
-    if (CommandAdmission.conflicts(record, Access.WRITE_SETTINGS, task.nexus().session())) {
-      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+  private static void checkNoReservationConflict(LunRecord record, ScsiTask task)
+      throws ScsiStatusException {
+    if (CommandAdmission.conflicts(
+        record, CommandAccessType.WRITE_SETTINGS, task.nexus().session())) {
+      throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
   }
 
-  private static ScsiResult preventOrAllow(ScsiTask task) throws Refusal {
+  private static ScsiResult preventOrAllow(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
     boolean prevent = task.cdb().has(FLAGS_AT, 1);
     task.change(

@@ -40,7 +40,7 @@ final class ReserveInCommands {
     return Opcode.of(
             "PERSISTENT RESERVE IN, " + name,
             "5e/%02x 0000000000 ffff 00".formatted(action),
-            Access.NONE,
+            CommandAccessType.NONE,
             task ->
                 ScsiResult.of(
                     answer.apply(task.unit().state().record().reservations()), task.cdb().u16(7)))
@@ -101,7 +101,7 @@ final class ReserveInCommands {
   }
 
   private static byte[] transportId(Registrant one) {
-    byte[] name = VitalPages.paddedName(one.initiator().toString());
+    byte[] name = VitalProductDataPages.paddedName(one.initiator().toString());
     return ByteBuffer.allocate(4 + name.length)
         .put((byte) TRANSPORT)
         .put((byte) 0)

@@ -1,9 +1,9 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -26,12 +26,12 @@ final class ReserveOutCommands {
                   Opcode.of(
                       "RESERVE(6)",
                       "16 00000000 00",
-                      Access.REGISTRATION,
+                      CommandAccessType.REGISTRATION,
                       ReserveOutCommands::reserve),
                   Opcode.of(
                       "RELEASE(6)",
                       "17 00000000 00",
-                      Access.REGISTRATION,
+                      CommandAccessType.REGISTRATION,
                       ReserveOutCommands::release)))
           .toList();
 
@@ -50,7 +50,7 @@ final class ReserveOutCommands {
     return Opcode.of(
             "PERSISTENT RESERVE OUT, " + action.name().replace('_', ' '),
             "5f/%02x ff 0000 ffffffff 00".formatted(action.code()),
-            Access.REGISTRATION,
+            CommandAccessType.REGISTRATION,
             task -> run(action, task))
         .taking(ReserveOutCommands::listLength);
   }
@@ -62,13 +62,13 @@ final class ReserveOutCommands {
     return LIST_BYTES;
   }
 
-  private static ScsiResult run(Action action, ScsiTask task) throws Refusal {
+  private static ScsiResult run(Action action, ScsiTask task) throws ScsiStatusException {
     RegistrationRequest request = read(action, task);
     task.change(
         action.cause(),
         record -> {
           if (record.holds().reserved().isPresent()) {
-            throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
           return record.with(request.apply(record.reservations()));
         });
@@ -104,14 +104,14 @@ final class ReserveOutCommands {
         .toList();
   }
 
-  private static ScsiResult reserve(ScsiTask task) throws Refusal {
+  private static ScsiResult reserve(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
     task.change(
         Cause.HOLD,
         record -> {
           Optional<NexusSession> holder = record.holds().reserved();
           if (isRegistered(record) || (holder.isPresent() && !isSame(holder.get(), session))) {
-            throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
           return record.with(record.holds().reservedBy(Optional.of(session)));
         });
@@ -119,7 +119,8 @@ final class ReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. If they do, the earlier session has ended, even if its end has not been reported yet.
+   * Returns whether two sessions connect the same initiator port and target port. If they do, the
+   * earlier session has ended, even if its end has not been reported yet.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());
@@ -129,13 +130,13 @@ final class ReserveOutCommands {
     return !record.reservations().keys().isEmpty();
   }
 
-  private static ScsiResult release(ScsiTask task) throws Refusal {
+  private static ScsiResult release(ScsiTask task) throws ScsiStatusException {
     NexusSession session = task.nexus().session();
     task.change(
         Cause.HOLD,
         record -> {
           if (isRegistered(record)) {
-            throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
           }
           return record.holds().reserved().filter(session::equals).isPresent()
               ? record.with(record.holds().reservedBy(Optional.empty()))

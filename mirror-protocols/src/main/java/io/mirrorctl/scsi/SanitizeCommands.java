@@ -1,8 +1,8 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -13,7 +13,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The SANITIZE commands, which start a wipe of a unit. The unit's {@link Sanitizer} performs the wipe.
+ * The SANITIZE commands, which start a wipe of a unit. The unit's {@link Sanitizer} performs the
+ * wipe.
  */
 final class SanitizeCommands {
   static final List<Opcode> COMMANDS =
@@ -21,23 +22,23 @@ final class SanitizeCommands {
           Opcode.of(
                   "SANITIZE OVERWRITE",
                   "48/a1 0000000000 ffff 00",
-                  Access.SANITIZE,
+                  CommandAccessType.SANITIZE,
                   SanitizeCommands::overwrite)
               .taking(SanitizeCommands::listLength),
           Opcode.of(
               "SANITIZE BLOCK ERASE",
               "48/a2 0000000000 0000 00",
-              Access.SANITIZE,
+              CommandAccessType.SANITIZE,
               SanitizeCommands::erase),
           Opcode.of(
               "SANITIZE CRYPTOGRAPHIC ERASE",
               "48/a3 0000000000 0000 00",
-              Access.SANITIZE,
+              CommandAccessType.SANITIZE,
               SanitizeCommands::erase),
           Opcode.of(
               "SANITIZE EXIT FAILURE MODE",
               "48/9f 0000000000 0000 00",
-              Access.SANITIZE,
+              CommandAccessType.SANITIZE,
               SanitizeCommands::exitFailure));
 
   private static final int IMMEDIATE = 0x80;
@@ -61,7 +62,7 @@ final class SanitizeCommands {
     return length;
   }
 
-  private static ScsiResult overwrite(ScsiTask task) throws Refusal {
+  private static ScsiResult overwrite(ScsiTask task) throws ScsiStatusException {
     ByteBuffer list = task.parameters();
     int how = list.get(0);
     if ((how & COUNT) == 0 || (how & TEST) != 0) {
@@ -80,12 +81,12 @@ final class SanitizeCommands {
    * Starts a block erase. A cryptographic erase also erases the blocks, because there is no key to
    * destroy.
    */
-  private static ScsiResult erase(ScsiTask task) throws Refusal {
+  private static ScsiResult erase(ScsiTask task) throws ScsiStatusException {
     return begin(task, false, 1, "");
   }
 
   private static ScsiResult begin(ScsiTask task, boolean invert, int passes, String pattern)
-      throws Refusal {
+      throws ScsiStatusException {
     LogicalUnit unit = task.unit();
     var wanted =
         new SanitizeState(
@@ -109,7 +110,7 @@ final class SanitizeCommands {
     return ScsiResult.GOOD;
   }
 
-  private static ScsiResult exitFailure(ScsiTask task) throws Refusal {
+  private static ScsiResult exitFailure(ScsiTask task) throws ScsiStatusException {
     LunRecord _ =
         task.change(
             Cause.SANITIZE,

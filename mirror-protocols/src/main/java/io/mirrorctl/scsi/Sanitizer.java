@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.BlockLimits;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.SanitizeState;
 import java.io.IOException;
@@ -26,9 +26,14 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The background worker that wipes a unit as the LUN record specifies. The worker has its own thread, because the initiator that requested the wipe may have disconnected. The worker is the only user of the device during the wipe, because the LUN record excludes all other access and only the master head performs the wipe. Wiped blocks are flushed before the progress is stored in the LUN record, so another head, or a later incarnation of this head, can resume the wipe.
+ * The background worker that wipes a unit as the LUN record specifies. The worker has its own
+ * thread, because the initiator that requested the wipe may have disconnected. The worker is the
+ * only user of the device during the wipe, because the LUN record excludes all other access and
+ * only the master head performs the wipe. Wiped blocks are flushed before the progress is stored in
+ * the LUN record, so another head, or a later incarnation of this head, can resume the wipe.
  *
- * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old data. Only an overwrite destroys the old data, and only on disks that write in place.
+ * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
+ * data. Only an overwrite destroys the old data, and only on disks that write in place.
  *
  * <p>Threading: thread-safe.
  */
@@ -36,7 +41,8 @@ final class Sanitizer {
   private static final System.Logger LOG = System.getLogger(Sanitizer.class.getName());
 
   /**
-   * The I/O failures that mean that the device is unavailable on this node, or was unavailable for some time.
+   * The I/O failures that mean that the device is unavailable on this node, or was unavailable for
+   * some time.
    */
   private static final Set<IoFailure> UNAVAILABLE_FAILURES =
       Sets.immutableEnumSet(
@@ -90,7 +96,8 @@ final class Sanitizer {
   }
 
   /**
-   * An operation that wipes one range of blocks and returns the number of blocks that it has processed.
+   * An operation that wipes one range of blocks and returns the number of blocks that it has
+   * processed.
    */
   @FunctionalInterface
   private interface Piece {
@@ -98,10 +105,11 @@ final class Sanitizer {
   }
 
   /**
-   * Wipes one range inside the unit's gate, so that no other head can become the master in the meantime. Does nothing and returns 0 if another head has taken over the wipe.
+   * Wipes one range inside the unit's gate, so that no other head can become the master in the
+   * meantime. Does nothing and returns 0 if another head has taken over the wipe.
    */
   private long runInsideGate(SanitizeState now, Piece piece)
-      throws IOException, InterruptedException, Refusal {
+      throws IOException, InterruptedException, ScsiStatusException {
     LunRecord record = unit.state().enter();
     try {
       boolean goesOn =
@@ -113,7 +121,7 @@ final class Sanitizer {
   }
 
   /** Waits until the wipe has ended or the waiting command is aborted. */
-  void await(ScsiTask task) throws Refusal {
+  void await(ScsiTask task) throws ScsiStatusException {
     lock.lock();
     try {
       while (inProgress().isPresent()) {
@@ -122,7 +130,7 @@ final class Sanitizer {
         env.await(lock, ended, POLL_INTERVAL_NANOS);
       }
     } catch (InterruptedException e) {
-      throw Refusal.interrupted();
+      throw ScsiStatusException.interrupted();
     } finally {
       lock.unlock();
     }
@@ -152,7 +160,7 @@ final class Sanitizer {
       long done = wipe(now);
       unit.device().flush();
       return recordProgress(now, done < now.total() ? Optional.of(now.at(done)) : Optional.empty());
-    } catch (InterruptedIOException | InterruptedException | Refusal e) {
+    } catch (InterruptedIOException | InterruptedException | ScsiStatusException e) {
       return false;
     } catch (IOException e) {
       if (UNAVAILABLE_FAILURES.contains(DeviceException.kindOf(e))) {
@@ -172,7 +180,7 @@ final class Sanitizer {
                   record ->
                       record.sanitizing().equals(Optional.of(before)) ? record.with(next) : record);
       return true;
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       LOG.log(Level.WARNING, "{0}: cannot record the progress of SANITIZE: {1}", unit, e);
       return false;
     } catch (InterruptedException e) {
@@ -184,7 +192,8 @@ final class Sanitizer {
    * Wipes the blocks of one step, all within one pass. Returns the total number of blocks processed
    * so far.
    */
-  private long wipe(SanitizeState now) throws IOException, InterruptedException, Refusal {
+  private long wipe(SanitizeState now)
+      throws IOException, InterruptedException, ScsiStatusException {
     long begun = env.ticker().read();
     if (now.done() == 0 && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
       wipeLastAtomicWrite();
@@ -216,10 +225,11 @@ final class Sanitizer {
   }
 
   /**
-   * Overwrites the device's copy of the last atomic write. The device keeps that copy beyond its last block until the next atomic write.
+   * Overwrites the device's copy of the last atomic write. The device keeps that copy beyond its
+   * last block until the next atomic write.
    */
   private void wipeLastAtomicWrite() throws IOException {
-    int most = BlockLimits.MAX_ATOMIC_BLOCKS * UnitProperties.LARGEST_BLOCK;
+    int most = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.LARGEST_BLOCK;
     int bytes = (int) Math.min(most, unit.device().sizeBytes());
     ByteBuffer zeroes = AlignedBuffers.shared().acquire(bytes);
     try {

@@ -1,8 +1,8 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.NONE;
-import static io.mirrorctl.scsi.Access.READ;
-import static io.mirrorctl.scsi.Access.WRITE_SETTINGS;
+import static io.mirrorctl.scsi.CommandAccessType.NONE;
+import static io.mirrorctl.scsi.CommandAccessType.READ;
+import static io.mirrorctl.scsi.CommandAccessType.WRITE_SETTINGS;
 
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.CheckCondition;

@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.protocol.UnmapList;
@@ -18,10 +18,10 @@ sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
   private final TargetNexus nexus;
-  private final @Nullable UnitNexus unit;
+  private final @Nullable LunNexusState unit;
   private final Cdb cdb;
   private final Opcode opcode;
-  private final @Nullable Refusal malformed;
+  private final @Nullable ScsiStatusException malformed;
   private final long first;
   private final long blocks;
   private long unitBlocks;
@@ -37,16 +37,16 @@ sealed class ScsiRequest permits ScsiTask {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiRequest(TargetNexus nexus, @Nullable UnitNexus unit, Cdb cdb) {
+  ScsiRequest(TargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this.nexus = nexus;
     this.unit = unit;
     this.cdb = cdb;
     Opcode row = OpcodeTable.UNKNOWN;
-    Refusal wrong = null;
+    ScsiStatusException wrong = null;
     try {
       row = OpcodeTable.of(cdb, unit == null ? null : unit.unit());
       row.check(cdb);
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       wrong = e;
     }
     this.opcode = row;
@@ -56,7 +56,7 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /** Returns the reason why the command table rejects the CDB, or null if the CDB is valid. */
-  @Nullable Refusal malformed() {
+  @Nullable ScsiStatusException malformed() {
     return malformed;
   }
 
@@ -71,7 +71,7 @@ sealed class ScsiRequest permits ScsiTask {
 
   /**
    * Returns whether a unit exists at the command's LUN. Without a unit, only {@link
-   * Access#IDENTITY} commands are executed.
+   * CommandAccessType#IDENTITY} commands are executed.
    */
   boolean hasUnit() {
     return unit != null;
@@ -81,7 +81,7 @@ sealed class ScsiRequest permits ScsiTask {
     return unitNexus().unit();
   }
 
-  UnitNexus unitNexus() {
+  LunNexusState unitNexus() {
     Invariant.check(unit != null, "%s has no unit", opcode);
     return requireNonNull(unit);
   }
@@ -107,7 +107,7 @@ sealed class ScsiRequest permits ScsiTask {
   /** Records the blocks that the command's data specifies, if the CDB does not specify them. */
   void readList(@Nullable ByteBuffer given) {
     if (opcode.lists()) {
-      listed = UnmapList.named(given == null ? NO_DATA : given);
+      listed = UnmapList.readUnchecked(given == null ? NO_DATA : given);
     }
   }
 

@@ -19,7 +19,8 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class ScsiTarget {
   /**
-   * The incarnation that is used when a target has only one head. A constant suffices, because whatever a session holds, such as a RESERVE(6) reservation, ends when that head stops.
+   * The incarnation that is used when a target has only one head. A constant suffices, because
+   * whatever a session holds, such as a RESERVE(6) reservation, ends when that head stops.
    */
   private static final long ONLY_HEAD = 0;
 
@@ -68,7 +69,7 @@ public final class ScsiTarget {
 
   private void publish(SortedMap<Integer, LogicalUnit> next) {
     units = Collections.unmodifiableSortedMap(next);
-    next.values().forEach(unit -> unit.tell(UnitAttentions.LUNS_CHANGED, this));
+    next.values().forEach(unit -> unit.raiseAttention(UnitAttentions.LUNS_CHANGED, this));
   }
 
   /** Returns the current units by LUN. */
@@ -90,8 +91,10 @@ public final class ScsiTarget {
 
   /**
    * Starts executing commands on behalf of another head.
+   *
    * @param session the session of an initiator on the other head
-   * @param isKnown whether the session has sent commands to this head before, through a {@link RemoteSession} that no longer exists
+   * @param isKnown whether the session has sent commands to this head before, through a {@link
+   *     RemoteSession} that no longer exists
    */
   public RemoteSession acceptGuest(NexusSession session, boolean isKnown) {
     return new RemoteSession(

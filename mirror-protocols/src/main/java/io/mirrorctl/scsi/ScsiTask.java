@@ -10,9 +10,9 @@ import io.mirrorctl.scsi.protocol.BlockLimits;
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordSizeLimit;
@@ -22,9 +22,12 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command of one nexus, as seen by its handler: the request, its data, and the check whether the LUN record allows the command. {@link TaskRunner} executes the task.
+ * A command of one nexus, as seen by its handler: the request, its data, and the check whether the
+ * LUN record allows the command. {@link TaskRunner} executes the task.
  *
- * <p>A running task is counted first in its {@link TaskSet}, so that aborts can wait for it, and then in the {@link LunState}, so that changes of the LUN record can wait for it. The task is removed from both counts before its result is reported.
+ * <p>A running task is counted first in its {@link TaskSet}, so that aborts can wait for it, and
+ * then in the {@link LunState}, so that changes of the LUN record can wait for it. The task is
+ * removed from both counts before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -44,16 +47,15 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * The range of the long write that this task belongs to, or null if the task is not part of a long write.
+   * The range of the long write that this task belongs to, or null if the task is not part of a
+   * long write.
    */
-  private final LongWrites.@Nullable Range place;
+  private final SplitWriteRangeLock.@Nullable Range place;
 
   private final TaskState state;
 
-  /**
-   * The reason why the command is refused, or null if it has not been refused.
-   */
-  private @Nullable Refusal refusal;
+  /** The reason why the command is refused, or null if it has not been refused. */
+  private @Nullable ScsiStatusException refusal;
 
   private @Nullable Caller caller;
   private ByteBuffer data = NO_DATA;
@@ -62,7 +64,8 @@ final class ScsiTask extends ScsiRequest {
   private boolean inside;
 
   /**
-   * Whether {@link LongWrites} has recorded that this task may have been forwarded to the master.
+   * Whether {@link SplitWriteRangeLock} has recorded that this task may have been forwarded to the
+   * master.
    */
   private boolean forwarded;
 
@@ -80,7 +83,7 @@ final class ScsiTask extends ScsiRequest {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiTask(TargetNexus nexus, @Nullable UnitNexus unit, Cdb cdb) {
+  ScsiTask(TargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this(
         nexus,
         unit,
@@ -92,11 +95,11 @@ final class ScsiTask extends ScsiRequest {
 
   private ScsiTask(
       TargetNexus nexus,
-      @Nullable UnitNexus unit,
+      @Nullable LunNexusState unit,
       Cdb cdb,
       TaskSet tasks,
       UnitAttentions attentions,
-      LongWrites.@Nullable Range place) {
+      SplitWriteRangeLock.@Nullable Range place) {
     super(nexus, unit, cdb);
     this.tasks = tasks;
     this.state = new TaskState(tasks);
@@ -120,7 +123,7 @@ final class ScsiTask extends ScsiRequest {
         if (wanted > 0) {
           checkAdmissionEarly();
         }
-      } catch (Refusal e) {
+      } catch (ScsiStatusException e) {
         refusal = e;
       }
     }
@@ -140,7 +143,7 @@ final class ScsiTask extends ScsiRequest {
    * Returns a separate command for a subset of this command's blocks. The same aborts apply to all
    * pieces, and only the first piece reports pending unit attentions.
    */
-  ScsiTask piece(long from, long count, LongWrites.Range at) {
+  ScsiTask piece(long from, long count, SplitWriteRangeLock.Range at) {
     UnitAttentions toTell = from == first() ? attentions : NO_ATTENTIONS;
     return new ScsiTask(nexus(), unitNexus(), cdb().withRange(from, count), tasks, toTell, at);
   }
@@ -159,7 +162,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Sets the version of the LUN record that the forwarding head had; see {@link RemoteSession#take}. Must be called before the task starts.
+   * Sets the version of the LUN record that the forwarding head had; see {@link
+   * RemoteSession#take}. Must be called before the task starts.
    */
   void sentAt(long versionThere) {
     sentAt = versionThere;
@@ -168,7 +172,8 @@ final class ScsiTask extends ScsiRequest {
   // ---- data
 
   /**
-   * Returns the data that the initiator sent, from position 0 to the limit. The data may be shorter than the CDB specifies.
+   * Returns the data that the initiator sent, from position 0 to the limit. The data may be shorter
+   * than the CDB specifies.
    */
   ByteBuffer data() {
     return data;
@@ -203,12 +208,12 @@ final class ScsiTask extends ScsiRequest {
    * Waits to enter the unit's gate, inside which the LUN record cannot change, and checks the
    * command against the record.
    */
-  void enter() throws Refusal {
+  void enter() throws ScsiStatusException {
     enter(attentions);
   }
 
-  private void enter(UnitAttentions attentions) throws Refusal {
-    if (opcode().access() == Access.IDENTITY) {
+  private void enter(UnitAttentions attentions) throws ScsiStatusException {
+    if (opcode().access() == CommandAccessType.IDENTITY) {
       return;
     }
     try {
@@ -217,22 +222,23 @@ final class ScsiTask extends ScsiRequest {
       if (isStale(record)) {
         throw new TooLate();
       }
-      judge(record, attentions);
+      checkAccess(record, attentions);
     } catch (InterruptedException e) {
-      throw Refusal.interrupted();
+      throw ScsiStatusException.interrupted();
     }
   }
 
   /**
-   * Enters the unit's gate like {@link #enter()}, but does not wait. Returns the LUN record, or null if the command cannot start now.
+   * Enters the unit's gate like {@link #enter()}, but does not wait. Returns the LUN record, or
+   * null if the command cannot start now.
    */
-  @Nullable LunRecord tryEnter() throws Refusal {
+  @Nullable LunRecord tryEnter() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
     inside = record != null;
     if (record == null || isStale(record)) {
       return null;
     }
-    judge(record, attentions);
+    checkAccess(record, attentions);
     return record;
   }
 
@@ -240,12 +246,13 @@ final class ScsiTask extends ScsiRequest {
    * Leaves and re-enters the gate, so that record changes and aborts can proceed. The command may
    * be refused as a result.
    */
-  void enterAgain() throws Refusal {
+  void enterAgain() throws ScsiStatusException {
     leave();
     checkNotAborted();
     enter(NO_ATTENTIONS);
     if (goesToMaster(unit().state().record())) {
-      throw new Refusal(ScsiStatus.BUSY); // The new master executes the command from the beginning.
+      throw new ScsiStatusException(
+          ScsiStatus.BUSY); // The new master executes the command from the beginning.
     }
   }
 
@@ -257,7 +264,7 @@ final class ScsiTask extends ScsiRequest {
     return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
   }
 
-  private void judge(LunRecord record, UnitAttentions attentions) throws Refusal {
+  private void checkAccess(LunRecord record, UnitAttentions attentions) throws ScsiStatusException {
     version = record.version();
     if (record.sanitizing().isPresent()) {
       unit().sanitizer().resume(); // The sanitizer stops while its device is unavailable.
@@ -278,13 +285,15 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Checks the command against the LUN record early, so that no data is fetched for a refused command. The early check is skipped while the record is changing, because this head's copy may be stale. The command is then checked when it starts.
+   * Checks the command against the LUN record early, so that no data is fetched for a refused
+   * command. The early check is skipped while the record is changing, because this head's copy may
+   * be stale. The command is then checked when it starts.
    */
-  private void checkAdmissionEarly() throws Refusal {
+  private void checkAdmissionEarly() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
     if (record != null) {
       try {
-        judge(record, attentions);
+        checkAccess(record, attentions);
       } finally {
         unit().state().leave();
       }
@@ -292,11 +301,11 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Returns whether the command must be forwarded to the master. */
-  boolean goesToMaster(LunRecord record) throws Refusal {
+  boolean goesToMaster(LunRecord record) throws ScsiStatusException {
     boolean goes = opcode().isForMaster() && unit().isElsewhere(record);
     if (goes && nexus().isGuest()) {
       // The command came from the master, or the master has just changed.
-      throw new Refusal(ScsiStatus.BUSY);
+      throw new ScsiStatusException(ScsiStatus.BUSY);
     }
     return goes;
   }
@@ -316,7 +325,7 @@ final class ScsiTask extends ScsiRequest {
    * Changes the LUN record, provided that the record at that time still allows the command and the
    * initiator still expects it. This must be the command's last operation on the unit.
    */
-  LunRecord change(LunRecord.Cause cause, LunState.Transition to) throws Refusal {
+  LunRecord change(LunRecord.Cause cause, LunState.Transition to) throws ScsiStatusException {
     leave();
     try {
       return unit()
@@ -324,7 +333,7 @@ final class ScsiTask extends ScsiRequest {
           .change(
               new LunRecord.Change(cause, Optional.of(nexus().session())),
               record -> {
-                judge(record, attentions);
+                checkAccess(record, attentions);
                 if (!mayChange()) {
                   throw new TooLate();
                 }
@@ -333,19 +342,20 @@ final class ScsiTask extends ScsiRequest {
                 return next;
               });
     } catch (InterruptedException e) {
-      throw Refusal.interrupted();
+      throw ScsiStatusException.interrupted();
     }
   }
 
-  /** See {@link MasterPath.ForwardedCommand#version}. */
+  /** See {@link MasterForwardingPath.ForwardedCommand#version}. */
   long version() {
     return version;
   }
 
   /**
-   * Thrown when the caller no longer expects the command to execute, or when it is uncertain whether the caller still does.
+   * Thrown when the caller no longer expects the command to execute, or when it is uncertain
+   * whether the caller still does.
    */
-  static final class TooLate extends Refusal {
+  static final class TooLate extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
 
     private TooLate() {
@@ -357,19 +367,22 @@ final class ScsiTask extends ScsiRequest {
 
   /** Returns whether the command can proceed without waiting for an overlapping long write. */
   boolean hasTurn() {
-    return refusal != null || opcode().access() != Access.WRITE || unit().longWrites().isFree(this);
+    return refusal != null
+        || opcode().access() != CommandAccessType.WRITE
+        || unit().longWrites().isFree(this);
   }
 
   /**
-   * Returns whether the command can be forwarded to the master without conflicting with this head's other writes.
+   * Returns whether the command can be forwarded to the master without conflicting with this head's
+   * other writes.
    */
   boolean mayForward() {
-    forwarded = place == null && opcode().access() == Access.WRITE;
+    forwarded = place == null && opcode().access() == CommandAccessType.WRITE;
     return !forwarded || unit().longWrites().tryBeginForward(this);
   }
 
   /** Returns the position of the long write that this task belongs to; see {@link #piece}. */
-  LongWrites.@Nullable Range place() {
+  SplitWriteRangeLock.@Nullable Range place() {
     return place;
   }
 
@@ -383,15 +396,14 @@ final class ScsiTask extends ScsiRequest {
     return state;
   }
 
-  /**
-   * Returns the caller that started the task.
-   */
+  /** Returns the caller that started the task. */
   Caller caller() {
     return requireNonNull(caller, "the task has not begun");
   }
 
   /**
-   * Activates the task, and returns whether the task may run. The task stays active until {@link #pause} or {@link #end}.
+   * Activates the task, and returns whether the task may run. The task stays active until {@link
+   * #pause} or {@link #end}.
    */
   boolean begin(@Nullable ByteBuffer given, Caller by) {
     if (!state.begin()) {
@@ -411,9 +423,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Throws a refusal if the command has been aborted. */
-  void checkNotAborted() throws Refusal {
+  void checkNotAborted() throws ScsiStatusException {
     if (state.isAborted()) {
-      throw new Refusal(ScsiStatus.UNANSWERED);
+      throw new ScsiStatusException(ScsiStatus.UNANSWERED);
     }
   }
 
@@ -427,7 +439,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Pauses the task. Returns null if the task can be executed again, or the abort result if the task was aborted.
+   * Pauses the task. Returns null if the task can be executed again, or the abort result if the
+   * task was aborted.
    */
   @Nullable ScsiResult pausedOrAborted() {
     return pause() ? null : aborted();
@@ -476,7 +489,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Refuses the command, so that it does not start or continue. */
-  void refuse(Refusal why) {
+  void refuse(ScsiStatusException why) {
     refusal = why;
   }
 
@@ -490,7 +503,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Returns the result for a refusal, with sense data in the unit's format. */
-  ScsiResult refused(Refusal why) {
+  ScsiResult refused(ScsiStatusException why) {
     if (!(why instanceof CheckCondition wrong)) {
       return ScsiResult.of(why.status());
     }

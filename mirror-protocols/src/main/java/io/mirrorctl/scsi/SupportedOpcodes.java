@@ -16,7 +16,7 @@ final class SupportedOpcodes {
           Opcode.of(
                   "REPORT SUPPORTED OPERATION CODES",
                   "a3/0c 87 ff ffff ffffffff 00 00",
-                  Access.NONE,
+                  CommandAccessType.NONE,
                   SupportedOpcodes::run)
               .acceptedIn(AccessState.TRANSITIONING));
 

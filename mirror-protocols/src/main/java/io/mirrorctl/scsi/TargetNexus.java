@@ -24,7 +24,7 @@ final class TargetNexus implements Nexus {
   private final Kind kind;
 
   /** The per-unit state of this nexus, for each unit that it has used. */
-  private final Map<LogicalUnit, UnitNexus> used = new ConcurrentHashMap<>();
+  private final Map<LogicalUnit, LunNexusState> used = new ConcurrentHashMap<>();
 
   /** Commands to units that do not exist. */
   private final TaskSet strays = new TaskSet();
@@ -35,7 +35,8 @@ final class TargetNexus implements Nexus {
     /** A session of another head; see {@link RemoteSession}. */
     GUEST,
     /**
-     * A session of another head that has written through an earlier {@link RemoteSession}, which no longer exists.
+     * A session of another head that has written through an earlier {@link RemoteSession}, which no
+     * longer exists.
      */
     KNOWN_GUEST
   }
@@ -75,10 +76,10 @@ final class TargetNexus implements Nexus {
   @Override
   public ScsiCommand take(long lun, byte[] cdb) {
     var task = new ScsiTask(this, unit(lun), new Cdb(cdb));
-    return task.isLong() ? new LongCommand(task) : new TaskRunner(task);
+    return task.isLong() ? new OversizedCommandSplitter(task) : new TaskRunner(task);
   }
 
-  private @Nullable UnitNexus unit(long lun) {
+  private @Nullable LunNexusState unit(long lun) {
     LogicalUnit unit = target.units().get(Lun.decode(lun));
     return unit == null ? null : used(unit);
   }
@@ -99,9 +100,9 @@ final class TargetNexus implements Nexus {
     return Optional.empty();
   }
 
-  private UnitNexus used(LogicalUnit unit) {
-    UnitNexus known = used.get(unit);
-    return known != null ? known : used.computeIfAbsent(unit, u -> new UnitNexus(u, this));
+  private LunNexusState used(LogicalUnit unit) {
+    LunNexusState known = used.get(unit);
+    return known != null ? known : used.computeIfAbsent(unit, u -> new LunNexusState(u, this));
   }
 
   @Override
@@ -128,7 +129,7 @@ final class TargetNexus implements Nexus {
 
   @Override
   public void free() throws InterruptedException {
-    for (UnitNexus one : used.values()) {
+    for (LunNexusState one : used.values()) {
       one.free();
     }
   }
@@ -138,8 +139,9 @@ final class TargetNexus implements Nexus {
     var all = new ArrayList<CompletableFuture<Void>>();
     Throwable failure = null;
     for (LogicalUnit unit : List.copyOf(used.keySet())) {
-      UnitNexus one = used.remove(unit);
-      if (one != null) { // A null value means that another thread is already closing this unit's nexus.
+      LunNexusState one = used.remove(unit);
+      if (one
+          != null) { // A null value means that another thread is already closing this unit's nexus.
         try {
           all.add(one.leave());
         } catch (RuntimeException | Error e) {

@@ -5,9 +5,9 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.PortGroup;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -21,7 +21,8 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The REPORT and SET TARGET PORT GROUPS commands. These commands report the heads through which a unit is accessed, and let initiators choose the unit's master.
+ * The REPORT and SET TARGET PORT GROUPS commands. These commands report the heads through which a
+ * unit is accessed, and let initiators choose the unit's master.
  */
 final class TargetPortGroupCommands {
   static final List<Opcode> COMMANDS =
@@ -29,14 +30,14 @@ final class TargetPortGroupCommands {
           Opcode.of(
                   "REPORT TARGET PORT GROUPS",
                   "a3/ea 00000000 ffffffff 00 00",
-                  Access.NONE,
+                  CommandAccessType.NONE,
                   TargetPortGroupCommands::report)
               .multiHeadOnly()
               .acceptedIn(AccessState.TRANSITIONING),
           Opcode.of(
                   "SET TARGET PORT GROUPS",
                   "a4/0a 00000000 ffffffff 00 00",
-                  Access.WRITE_SETTINGS,
+                  CommandAccessType.WRITE_SETTINGS,
                   TargetPortGroupCommands::set)
               .multiHeadOnly()
               .acceptedIn(AccessState.UNAVAILABLE)
@@ -45,7 +46,8 @@ final class TargetPortGroupCommands {
   private static final int EXTENDED = 1;
 
   /**
-   * The implicit transition time in seconds. Initiators need not wait longer than this for a new master.
+   * The implicit transition time in seconds. Initiators need not wait longer than this for a new
+   * master.
    */
   private static final int TRANSITION_TIME = 60;
 
@@ -100,7 +102,7 @@ final class TargetPortGroupCommands {
     }
   }
 
-  private static ScsiResult set(ScsiTask task) throws Refusal {
+  private static ScsiResult set(ScsiTask task) throws ScsiStatusException {
     List<RequestedState> wanted = read(task);
     if (!wanted.isEmpty()) {
       task.change(Cause.ROLES, record -> next(record, wanted, task));
@@ -133,7 +135,7 @@ final class TargetPortGroupCommands {
 
   /** Returns the record with a master that puts all groups into the requested states. */
   private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
-      throws Refusal {
+      throws ScsiStatusException {
     PortGroups groups = task.unit().groups();
     boolean isAway = false;
     for (PortGroup group : candidates(groups.by(record), wanted)) {
@@ -143,7 +145,7 @@ final class TargetPortGroupCommands {
         boolean waits =
             !next.get().equals(record) && task.unit().masterWish().blocks(task.nexus().initiator());
         if (waits && !alreadyActive(groups.by(record), wanted)) {
-          throw new Refusal(ScsiStatus.BUSY);
+          throw new ScsiStatusException(ScsiStatus.BUSY);
         }
         return waits ? record : next.get();
       }
@@ -153,7 +155,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether the port groups that the initiator wants to be optimized are already active. This matters because a host holds back all its requests for the disk until SET TARGET PORT GROUPS has completed.
+   * Returns whether the port groups that the initiator wants to be optimized are already active.
+   * This matters because a host holds back all its requests for the disk until SET TARGET PORT
+   * GROUPS has completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()
@@ -178,7 +182,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Records the initiator that last chose the master of a unit. For some time, other initiators cannot override that choice. Without this delay, two hosts that reach different heads would move the unit back and forth indefinitely.
+   * Records the initiator that last chose the master of a unit. For some time, other initiators
+   * cannot override that choice. Without this delay, two hosts that reach different heads would
+   * move the unit back and forth indefinitely.
    *
    * <p>Threading: thread-safe.
    */

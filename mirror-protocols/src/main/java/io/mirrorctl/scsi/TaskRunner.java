@@ -6,9 +6,9 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
@@ -18,13 +18,17 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there. A task can run asynchronously in a batch (through its starter), on a thread (through its handler), at the master ({@link ForwardedTask}), or at the head that holds its block ranges ({@link VisitingTask}).
+ * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there. A task can
+ * run asynchronously in a batch (through its starter), on a thread (through its handler), at the
+ * master ({@link ForwardedTask}), or at the head that holds its block ranges ({@link
+ * RangeOwnerForwardedTask}).
  */
 final class TaskRunner implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(TaskRunner.class.getName());
 
   /**
-   * The maximum size of a command that is started without a thread. Larger commands are rare, and the cost of a thread is small compared with their transfer.
+   * The maximum size of a command that is started without a thread. Larger commands are rare, and
+   * the cost of a thread is small compared with their transfer.
    */
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
@@ -32,7 +36,9 @@ final class TaskRunner implements ScsiCommand {
   private final Opcode opcode;
 
   /**
-   * Whether the other head forwarded the command because this head holds its block ranges (a visit). The other head executes such a command itself unless this head can execute it immediately.
+   * Whether the other head forwarded the command because this head holds its block ranges (a
+   * visit). The other head executes such a command itself unless this head can execute it
+   * immediately.
    */
   private boolean isVisit;
 
@@ -129,14 +135,14 @@ final class TaskRunner implements ScsiCommand {
               ? startAtMaster(batch)
               : requireNonNull(opcode.starter()).start(task, batch);
       return started || startAtNeighbour(batch);
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       task.refuse(e); // The execute method reports the refusal.
       return false;
     }
   }
 
   /** Returns the path to the master, which exists for every task that is forwarded. */
-  private MasterPath masterPath() {
+  private MasterForwardingPath masterPath() {
     return requireNonNull(task.unit().groups().proxy());
   }
 
@@ -146,10 +152,11 @@ final class TaskRunner implements ScsiCommand {
   }
 
   /**
-   * Forwards the command to the other head if that head holds the command's block ranges, so that this head need not wait for them.
+   * Forwards the command to the other head if that head holds the command's block ranges, so that
+   * this head need not wait for them.
    */
   private boolean startAtNeighbour(Batch batch) {
-    MasterPath neighbour = task.unit().groups().neighbour();
+    MasterForwardingPath neighbour = task.unit().groups().neighbour();
     if (neighbour == null || task.nexus().isGuest()) {
       return false;
     }
@@ -158,7 +165,7 @@ final class TaskRunner implements ScsiCommand {
       return false;
     }
     task.leave(); // See enterAndHandle for the reason.
-    return new VisitingTask(task, ranges).start(neighbour, batch);
+    return new RangeOwnerForwardedTask(task, ranges).start(neighbour, batch);
   }
 
   // ---- Execution on a thread
@@ -172,7 +179,7 @@ final class TaskRunner implements ScsiCommand {
     if (isAwaitedElsewhere()) {
       return null;
     }
-    LongWrites others = task.unit().longWrites();
+    SplitWriteRangeLock others = task.unit().longWrites();
     try {
       return others.awaitTurn(task, by) ? executeInTurn(given, by) : null;
     } finally {
@@ -181,7 +188,10 @@ final class TaskRunner implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. Such a command must not wait for a long write, because that could deadlock. The long write may be waiting for a write that was forwarded to the other head. The forwarded write may be waiting for a long write on the other head, and that long write may be waiting for this command.
+   * Returns whether the command comes from a head that may be executing writes for this head. Such
+   * a command must not wait for a long write, because that could deadlock. The long write may be
+   * waiting for a write that was forwarded to the other head. The forwarded write may be waiting
+   * for a long write on the other head, and that long write may be waiting for this command.
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -233,7 +243,7 @@ final class TaskRunner implements ScsiCommand {
       return opcode.handler().run(task);
     } catch (ScsiTask.TooLate e) {
       return null;
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       task.refuse(e);
       return task.refused();
     }

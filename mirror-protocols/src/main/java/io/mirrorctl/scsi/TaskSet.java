@@ -17,7 +17,8 @@ import java.util.function.BooleanSupplier;
  */
 final class TaskSet {
   /**
-   * How long an abort waits for the device. This timeout is longer than a mirror takes to fail an unresponsive disk.
+   * How long an abort waits for the device. This timeout is longer than a mirror takes to fail an
+   * unresponsive disk.
    */
   private static final long ABORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
 

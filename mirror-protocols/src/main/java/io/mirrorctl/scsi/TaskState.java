@@ -41,7 +41,8 @@ final class TaskState {
   }
 
   /**
-   * Marks the command as waiting, so that it can begin again. Returns false if the command was aborted in the meantime.
+   * Marks the command as waiting, so that it can begin again. Returns false if the command was
+   * aborted in the meantime.
    */
   boolean pause() {
     boolean goesOn = state.compareAndSet(State.RUNNING, State.WAITING);
@@ -52,9 +53,7 @@ final class TaskState {
     return goesOn && !tasks.isAborted();
   }
 
-  /**
-   * Marks the command as ended. Returns false if the command was aborted in the meantime.
-   */
+  /** Marks the command as ended. Returns false if the command was aborted in the meantime. */
   boolean end() {
     boolean aborted = state.getAndSet(State.ENDED) == State.ABORTING || tasks.isAborted();
     tasks.leave();

@@ -38,7 +38,8 @@ final class UnitAttentions {
   private final Deque<Integer> pending = new ArrayDeque<>();
 
   /**
-   * Whether any condition is pending. This flag avoids checking the queue, which is nearly always empty.
+   * Whether any condition is pending. This flag avoids checking the queue, which is nearly always
+   * empty.
    */
   private volatile boolean any;
 
@@ -90,7 +91,8 @@ final class UnitAttentions {
   }
 
   /**
-   * Queues a condition for the next command. A condition that occurs several times before it is reported is reported only once.
+   * Queues a condition for the next command. A condition that occurs several times before it is
+   * reported is reported only once.
    */
   synchronized void add(int code) {
     if (code >> 8 == RESETS) {

@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.Access.WRITE;
+import static io.mirrorctl.scsi.CommandAccessType.WRITE;
 import static io.mirrorctl.scsi.Opcode.Amount.exactly;
 
 import io.mirrorctl.core.block.AlignedBuffers;
@@ -9,8 +9,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.BlockLimits;
 import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -64,7 +64,7 @@ final class WriteSame {
     return task.cdb().has(1, NDOB) ? 0 : task.unit().blockSize();
   }
 
-  private static ScsiResult run(ScsiTask task) throws Refusal, IOException {
+  private static ScsiResult run(ScsiTask task) throws ScsiStatusException, IOException {
     ByteBuffer block = task.data();
     boolean given = !task.cdb().has(1, NDOB);
     if (given && block.limit() != task.unit().blockSize()) {
@@ -84,7 +84,8 @@ final class WriteSame {
     return ScsiResult.GOOD;
   }
 
-  private static void write(ScsiTask task, ByteBuffer block) throws Refusal, IOException {
+  private static void write(ScsiTask task, ByteBuffer block)
+      throws ScsiStatusException, IOException {
     BlockDevice device = task.unit().device();
     int piece = Math.min(WRITTEN_PIECE_BYTES, device.blockSizes().maximum());
     long all = bytes(task);

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
@@ -55,7 +55,7 @@ class HeadsOverZooKeeperTest {
       assertThat(atB.enter()).isEqualTo(old);
       atB.leave();
       over.countDown();
-      assertThatThrownBy(change::get).hasCauseInstanceOf(Refusal.class);
+      assertThatThrownBy(change::get).hasCauseInstanceOf(ScsiStatusException.class);
       LunRecord next = atB.change(MODES, record -> record.with(DESCRIPTORS, DESCRIPTORS));
       assertThat(next.version()).isEqualTo(old.version() + 1);
     }

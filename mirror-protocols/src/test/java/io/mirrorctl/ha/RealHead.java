@@ -10,11 +10,11 @@ import java.util.UUID;
 /** A head with real clocks, threads and ZooKeeper servers. */
 public final class RealHead implements AutoCloseable {
   private final RealMember member;
-  private final HeadGates gates;
+  private final ClusterLunGateManager gates;
 
   public RealHead(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/heads", number);
-    gates = HeadGates.join(member.node(), member.membership(), Map.of());
+    gates = ClusterLunGateManager.join(member.node(), member.membership(), Map.of());
   }
 
   /**
@@ -23,7 +23,7 @@ public final class RealHead implements AutoCloseable {
    */
   public LunState open(UUID array) throws IOException {
     var _ = new ClusterLunStore(gates, array).restore(LunRecord.first(1));
-    return SharedGate.open(gates, array, 1);
+    return ClusterLunGate.open(gates, array, 1);
   }
 
   /** Returns the incarnation number; see {@link io.mirrorctl.scsi.state.NexusSession#head}. */

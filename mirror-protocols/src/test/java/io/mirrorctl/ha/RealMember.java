@@ -2,7 +2,7 @@ package io.mirrorctl.ha;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
@@ -39,7 +39,7 @@ public final class RealMember implements AutoCloseable {
                     ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
                         .<Store>thenApply(store -> store),
                 new MembershipListener() {}));
-    assertThat(Await.done(membership.join(GiveUp.AFTER), "joining"))
+    assertThat(Await.done(membership.join(TestTimeout.AFTER), "joining"))
         .isInstanceOf(JoinResult.Joined.class);
   }
 

@@ -46,7 +46,7 @@ class AuthenticationTest {
         .response(
             Integer.parseInt(challenge.get("CHAP_I")),
             secret,
-            TextValues.bytes(challenge.get("CHAP_C")).orElseThrow());
+            TextKeyValueCodec.bytes(challenge.get("CHAP_C")).orElseThrow());
   }
 
   /** The expected values were computed with Python's hashlib. */
@@ -80,7 +80,7 @@ class AuthenticationTest {
     dialog.say(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
-        "CHAP_R=" + TextValues.hex(response(challenge, HOST.secret())));
+        "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())));
     assertThat(dialog.keys()).isEmpty();
     assertThat(dialog.last().flags()).isEqualTo(SECURITY_TO_OPERATIONAL);
     assertThat(dialog.say(OPERATIONAL_TO_FULL).agreed()).isNotNull();
@@ -104,15 +104,19 @@ class AuthenticationTest {
     dialog.say(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
-        "CHAP_R=" + TextValues.hex(response(challenge, HOST.secret())),
+        "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())),
         "CHAP_I=0x11",
         "CHAP_C=0b" + Base64.getEncoder().encodeToString(new byte[16]));
 
     Map<String, String> asked =
-        Map.of("CHAP_A", "7", "CHAP_I", "17", "CHAP_C", TextValues.hex(new byte[16]));
+        Map.of("CHAP_A", "7", "CHAP_I", "17", "CHAP_C", TextKeyValueCodec.hex(new byte[16]));
     assertThat(dialog.keys())
         .isEqualTo(
-            Map.of("CHAP_N", "disks", "CHAP_R", TextValues.hex(response(asked, DISKS.secret()))));
+            Map.of(
+                "CHAP_N",
+                "disks",
+                "CHAP_R",
+                TextKeyValueCodec.hex(response(asked, DISKS.secret()))));
     assertThat(dialog.last().flags()).isEqualTo(SECURITY_TO_OPERATIONAL);
   }
 
@@ -135,16 +139,16 @@ class AuthenticationTest {
   @Test
   void failuresAreAllAlike() {
     byte[] right = response(challenge("5"), HOST.secret());
-    String wrong = TextValues.hex(response(newChallenge(), "secret-of-root"));
+    String wrong = TextKeyValueCodec.hex(response(newChallenge(), "secret-of-root"));
 
     List<String[]> attempts =
         List.of(
-            new String[] {"CHAP_N=root", "CHAP_R=" + TextValues.hex(right)},
+            new String[] {"CHAP_N=root", "CHAP_R=" + TextKeyValueCodec.hex(right)},
             new String[] {"CHAP_N=host", "CHAP_R=" + wrong},
             new String[] {"CHAP_N=root", "CHAP_R=" + wrong},
             new String[] {"CHAP_N=host", "CHAP_R=0x"},
             new String[] {"CHAP_N=host"},
-            new String[] {"CHAP_R=" + TextValues.hex(right)});
+            new String[] {"CHAP_R=" + TextKeyValueCodec.hex(right)});
     for (String[] attempt : attempts) {
       dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
       challenge("5");
@@ -163,7 +167,7 @@ class AuthenticationTest {
   void aChallengeIsUsedOnce() {
     Map<String, String> challenge = challenge("7");
     String[] right = {
-      "CHAP_N=host", "CHAP_R=" + TextValues.hex(response(challenge, HOST.secret()))
+      "CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret()))
     };
     dialog.say(SECURITY, right);
     assertThat(dialog.last().isRefused()).isFalse();
@@ -179,7 +183,7 @@ class AuthenticationTest {
     dialog.say(
         SECURITY_TO_OPERATIONAL,
         "CHAP_N=host",
-        "CHAP_R=" + TextValues.hex(response(challenge, HOST.secret())),
+        "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())),
         "CHAP_I=" + challenge.get("CHAP_I"),
         "CHAP_C=" + challenge.get("CHAP_C"));
 
@@ -222,7 +226,7 @@ class AuthenticationTest {
     dialog.say(
         SECURITY_TO_OPERATIONAL,
         ObjectArrays.concat(
-            new String[] {"CHAP_N=host", "CHAP_R=" + TextValues.hex(response)},
+            new String[] {"CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response)},
             question,
             String.class));
   }
@@ -271,7 +275,8 @@ class AuthenticationTest {
       "InitiatorName=" + TestTargets.HOST, "SessionType=Discovery", "AuthMethod=CHAP"
     };
     Map<String, String> challenge = dialog.say(SECURITY, first).say(SECURITY, "CHAP_A=8").keys();
-    dialog.say(0x83, "CHAP_N=host", "CHAP_R=" + TextValues.hex(response(challenge, HOST.secret())));
+    dialog.say(
+        0x83, "CHAP_N=host", "CHAP_R=" + TextKeyValueCodec.hex(response(challenge, HOST.secret())));
 
     assertThat(dialog.agreed().isDiscovery()).isTrue();
 

@@ -6,8 +6,8 @@ import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.Sent;
@@ -24,7 +24,7 @@ import org.slf4j.LoggerFactory;
  * Sends messages that range from valid to garbage after a valid login. The server must not hang,
  * leak or report a bug, and must continue to serve other initiators.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class HostileInitiatorsTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl");
   private static final int[] OPCODES = {0x00, 0x01, 0x01, 0x01, 0x02, 0x04, 0x05, 0x05, 0x06, 0x10};

@@ -6,8 +6,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.io.Closer;
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -17,11 +17,11 @@ import io.mirrorctl.iscsi.RawInitiator.Sent;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.state.ForgetfulStore;
-import io.mirrorctl.scsi.state.LunRecordCopy;
+import io.mirrorctl.scsi.state.LunRecordReplica;
 import io.mirrorctl.scsi.state.LunState;
 import io.mirrorctl.scsi.state.NexusSession;
-import io.mirrorctl.scsi.state.SingleHeadGate;
+import io.mirrorctl.scsi.state.NoOpLunStore;
+import io.mirrorctl.scsi.state.SingleHeadLunGate;
 import java.io.IOException;
 import java.net.NetworkInterface;
 import java.nio.ByteBuffer;
@@ -40,7 +40,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /** Tests commands and their data at the wire level. */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class IscsiServerTest {
   private final SimDisk disk = new SimDisk("disk", 16 << 20);
   private final TestPortal portal = TestPortal.of(disk);
@@ -94,7 +94,7 @@ class IscsiServerTest {
 
   @Test
   void servesOverIpv6AndAnnouncesThatAddress() throws Exception {
-    HostNeeds.require(
+    HostPrerequisites.require(
         NetworkInterface.getByInetAddress(InetAddresses.forString("::1")) != null, "IPv6");
     IscsiConfig six = IscsiConfig.on(new Endpoint.Tcp("::1", 0));
     try (TestPortal other = TestPortal.of(disk, _ -> six, StallTolerantClock.env());
@@ -366,8 +366,8 @@ class IscsiServerTest {
    */
   private static LunState endingAs(Env env, Function<Runnable, CompletableFuture<Void>> end)
       throws IOException {
-    var copy = new LunRecordCopy(new ForgetfulStore(), 1, env);
-    var gate = new SingleHeadGate(copy);
+    var copy = new LunRecordReplica(new NoOpLunStore(), 1, env);
+    var gate = new SingleHeadLunGate(copy);
     gate.begin(_ -> {});
     return new LunState(copy, gate) {
       @Override

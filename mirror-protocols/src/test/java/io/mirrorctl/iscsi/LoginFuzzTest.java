@@ -13,8 +13,8 @@ import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
 import io.mirrorctl.iscsi.TargetDirectory.Chap;
 import io.mirrorctl.iscsi.TargetDirectory.Credentials;
-import io.mirrorctl.iscsi.TextRequests.TextAnswer;
-import io.mirrorctl.iscsi.TextValues.TextInput;
+import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
+import io.mirrorctl.iscsi.TextRequestHandler.TextAnswer;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
@@ -113,7 +113,7 @@ class LoginFuzzTest {
     random.nextBytes(challenge);
     return IntStream.rangeClosed(5, 8)
         .mapToObj(number -> ChapAlgorithm.strongest(List.of("" + number)).orElseThrow())
-        .map(algorithm -> TextValues.hex(algorithm.response(identifier, SECRET, challenge)))
+        .map(algorithm -> TextKeyValueCodec.hex(algorithm.response(identifier, SECRET, challenge)))
         .toList();
   }
 
@@ -122,7 +122,7 @@ class LoginFuzzTest {
     LoginParameters agreed =
         new OperationalKeys().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);
-    var session = new TextRequests(TARGETS, agreed, reached);
+    var session = new TextRequestHandler(TARGETS, agreed, reached);
     int tag = Pdu.NO_TAG;
     for (ByteBuffer request : requests(input)) {
       int flags = request.hasRemaining() ? request.get() : 0;

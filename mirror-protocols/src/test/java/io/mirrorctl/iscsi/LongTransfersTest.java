@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
@@ -32,7 +32,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * Tests commands that transfer more than the disk's reported limits, as firmware and hypervisors
  * send them.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class LongTransfersTest {
   private static final int MEBIBYTE = 1 << 20;
   private static final int BLOCKS = MEBIBYTE / 512;

@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.Received;
 import io.mirrorctl.iscsi.RawInitiator.Sent;
@@ -25,7 +25,7 @@ import org.junit.jupiter.params.provider.CsvSource;
  * Tests that the data of commands uses little memory however much initiators request concurrently,
  * and that no command is refused.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class SessionMemoryTest {
   private static final int MEBIBYTE = 1 << 20;
   private static final int LIMIT = 32 * MEBIBYTE;

@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.iscsi.RawInitiator.Received;
@@ -21,7 +21,7 @@ import org.junit.jupiter.params.provider.CsvSource;
  * Tests task management. An aborted task has no further effect, and every other task gets a
  * response.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class TaskManagementTest {
   private static final String TEST_UNIT_READY = "00 0000000000";
 

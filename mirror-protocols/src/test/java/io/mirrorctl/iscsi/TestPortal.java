@@ -5,12 +5,12 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -26,8 +26,8 @@ import java.util.function.UnaryOperator;
 final class TestPortal implements Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
-  static final UnitProperties SHAPE =
-      new UnitProperties(new UUID(1, 2), "data", 512, 4096, true, false, false);
+  static final LogicalUnitProperties SHAPE =
+      new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, true, false, false);
 
   final IscsiServer server;
 
@@ -68,7 +68,7 @@ final class TestPortal implements Closeable {
   /** Returns the state of a new logical unit, which is not persisted. */
   static LunState newState(Env env) {
     try {
-      return LunState.open(new ForgetfulStore(), 1, env);
+      return LunState.open(new NoOpLunStore(), 1, env);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }

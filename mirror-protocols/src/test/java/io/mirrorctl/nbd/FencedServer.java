@@ -4,10 +4,10 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.RawClient.OptionReply;
+import io.mirrorctl.nbd.server.DiskFencingEnforcer;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.nbd.server.NodeFences;
 import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.IOException;
@@ -68,7 +68,8 @@ public final class FencedServer implements Closeable {
   }
 
   public FencedServer start(Env env) throws IOException {
-    NodeFences fences = NodeFences.load(state, storage, anonymousWriters, env.ticker(), limit);
+    DiskFencingEnforcer fences =
+        DiskFencingEnforcer.load(state, storage, anonymousWriters, env.ticker(), limit);
     var exports = new NbdExports();
     exports.add("disk", disk, "");
     NbdServerConfig config =

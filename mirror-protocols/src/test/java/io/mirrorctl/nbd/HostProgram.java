@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -12,7 +12,7 @@ import java.util.concurrent.TimeUnit;
 
 /** Runs programs of the host and waits for them to exit. */
 public final class HostProgram {
-  private static final int LIMIT_SECONDS = GiveUp.SECONDS;
+  private static final int LIMIT_SECONDS = TestTimeout.SECONDS;
 
   private HostProgram() {}
 
@@ -31,15 +31,14 @@ public final class HostProgram {
     }
   }
 
-  /**
-   * Runs a program that must succeed, and returns its standard output.
-   */
+  /** Runs a program that must succeed, and returns its standard output. */
   public static String run(Object... command) throws Exception {
     return toAnyEnd(command).mustSucceed().out();
   }
 
   /**
-   * Runs a program and returns its result regardless of the exit status. The arguments are converted to strings.
+   * Runs a program and returns its result regardless of the exit status. The arguments are
+   * converted to strings.
    */
   public static Result toAnyEnd(Object... command) throws Exception {
     List<String> words = Arrays.stream(command).map(Object::toString).toList();
@@ -70,7 +69,7 @@ public final class HostProgram {
     try {
       return builder.start();
     } catch (IOException e) {
-      throw HostNeeds.unmet(e.getMessage());
+      throw HostPrerequisites.unmet(e.getMessage());
     }
   }
 

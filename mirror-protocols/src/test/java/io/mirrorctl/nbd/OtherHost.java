@@ -3,7 +3,7 @@ package io.mirrorctl.nbd;
 import static java.lang.foreign.ValueLayout.ADDRESS;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -37,9 +37,9 @@ public final class OtherHost implements Closeable {
   }
 
   public static OtherHost start(String... programs) throws Exception {
-    HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("ip");
-    HostNeeds.requirePrograms(programs);
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("ip");
+    HostPrerequisites.requirePrograms(programs);
     var host = new OtherHost(COUNT.incrementAndGet());
     HostProgram.run("ip", "netns", "add", host.name);
     HostProgram.run(

@@ -29,7 +29,7 @@ class AddressRangeTest {
     "2001:db8::/33, 2001:db8:8000::1, false",
     "::ffff:10.0.0.0, 10.0.0.0, true"
   })
-  void itHasTheAddressesWithTheSameFirstBits(String range, String address, boolean contained) {
+  void aRangeContainsTheAddressesWithItsPrefix(String range, String address, boolean contained) {
     assertThat(AddressRange.parse(range).contains(InetAddresses.forString(address)))
         .isEqualTo(contained);
     assertThat(AddressRange.parse(AddressRange.parse(range).toString()))
@@ -52,7 +52,7 @@ class AddressRangeTest {
         "10.0.0.1,10.0.0.2",
         "1.2.3.4/9999999999"
       })
-  void otherTextIsRefusedWithExamples(String text) {
+  void invalidTextIsRefusedWithExamples(String text) {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> AddressRange.parse(text))
         .withMessageContaining("\"" + text + "\" is neither an address nor a network")
@@ -60,7 +60,7 @@ class AddressRangeTest {
   }
 
   @Test
-  void aRangeIsWrittenWithItsBits() {
+  void aRangeIsFormattedWithItsPrefixLength() {
     assertThat(AddressRange.parse("10.0.0.7")).hasToString("10.0.0.7/32");
     assertThat(AddressRange.parse("fd00::/8")).hasToString("fd00::/8");
   }

@@ -3,7 +3,7 @@ package io.mirrorctl.net;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.util.ArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -12,7 +12,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ByteBudgetTest {
   private static final int MEBIBYTE = 1 << 20;
 
@@ -32,7 +32,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void aShareIsTheMostOfOneConnection() {
+  void aShareLimitsOneConnection() {
     ByteBudget.Share share = budget.share();
     assertThat(share.tryTake(8 * MEBIBYTE)).isTrue();
     assertThat(share.tryTake(1)).isFalse();
@@ -50,7 +50,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whoHasNothingGetsTheFloorEvenWhenAllIsUsed() {
+  void anIdleConnectionGetsTheMinimumEvenIfTheBudgetIsExhausted() {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     ByteBudget.Share third = budget.share();
@@ -62,7 +62,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whatOthersGetAsTheirFloorKeepsNoLargeRequestWaiting() {
+  void minimumGrantsDoNotBlockALargeRequest() {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     ByteBudget.Share large = budget.share();
@@ -81,7 +81,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whoWaitsIsServedWhenOthersGiveBack() throws Exception {
+  void aWaiterIsServedWhenMemoryIsReleased() throws Exception {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     ByteBudget.Share third = budget.share();
@@ -97,7 +97,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void aLargeRequestIsNotOvertakenForEverBySmallOnes() throws Exception {
+  void smallRequestsDoNotStarveALargeRequest() throws Exception {
     ByteBudget.Share holder = budget.share();
     ByteBudget.Share large = budget.share();
     ByteBudget.Share small = budget.share();
@@ -119,7 +119,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whoWaitsForItsOwnShareHoldsUpNobody() throws Exception {
+  void aConnectionAtItsOwnLimitDoesNotBlockOthers() throws Exception {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     first.take(8 * MEBIBYTE);
@@ -145,7 +145,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whoMustNotWaitIsToldWhenItsTurnHasCome() {
+  void aNonBlockingCallerIsNotifiedOfItsGrant() {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     ByteBudget.Share third = budget.share();
@@ -162,7 +162,7 @@ class ByteBudgetTest {
   }
 
   @Test
-  void whoNeedsNothingAnyMoreHoldsUpNobody() {
+  void anAbandonedRequestDoesNotBlockOthers() {
     ByteBudget.Share first = budget.share();
     ByteBudget.Share second = budget.share();
     ByteBudget.Share third = budget.share();

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
@@ -22,7 +22,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ConnectionThreadsTest {
   private final ExecutorService threads = Executors.newCachedThreadPool();
 
@@ -31,13 +31,9 @@ class ConnectionThreadsTest {
     threads.shutdownNow();
   }
 
-  /**
-   * A worker that takes its tasks from a queue and runs them.
-   */
+  /** A worker that takes its tasks from a queue and runs them. */
   private static class Work implements ConnectionThreads.Worker<Runnable> {
-    /**
-     * The queued tasks. An empty entry marks the end.
-     */
+    /** The queued tasks. An empty entry marks the end. */
     final LinkedBlockingQueue<Optional<Runnable>> coming = new LinkedBlockingQueue<>();
 
     final AtomicInteger readers = new AtomicInteger();
@@ -87,7 +83,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void withoutMoreToExpectOneThreadDoesEverything() {
+  void oneThreadDoesEverythingIfNoMoreWorkIsExpected() {
     var work = new Work();
     Quota extras = new Quota(10);
     ConnectionThreads<Runnable> pool = start(work, threads, 10, extras);
@@ -106,7 +102,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void aThreadThatIsHeldUpGetsHelpWhenItIsLookedAfter() {
+  void aBlockedThreadGetsHelpAtTheNextCheck() {
     var work = new Work();
     ConnectionThreads<Runnable> pool = start(work, threads, 10, new Quota(10));
     var gate = new CountDownLatch(1);
@@ -124,7 +120,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void whoDoesNotReadOnHearsOfIt() throws Exception {
+  void aThreadIsNotifiedWhenItLosesTheReaderRole() throws Exception {
     Set<Thread> relieved = ConcurrentHashMap.newKeySet();
     var work =
         new Work() {
@@ -146,7 +142,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void asManyRunAtOnceAsTheLimitAllowsAndNoMore() {
+  void concurrencyReachesButNeverExceedsTheLimit() {
     var work = new Work();
     work.expectMore = true;
     Quota extras = new Quota(100);
@@ -171,7 +167,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void withoutFurtherThreadsTheFirstOneGoesOnAlone() {
+  void theFirstThreadContinuesAloneIfNoOtherCanStart() {
     var work = new Work();
     work.expectMore = true;
     Quota extras = new Quota(100);
@@ -193,7 +189,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void interruptsReachThoseAtWorkAndNobodyLater() throws Exception {
+  void interruptsReachOnlyRunningTasks() throws Exception {
     var work = new Work();
     work.expectMore = true;
     var leftInterrupted = new AtomicInteger();
@@ -229,7 +225,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void everyPieceOfWorkIsDoneOnceHoweverThreadsComeAndGo() {
+  void everyTaskRunsOnceWhileThreadsStartAndStop() {
     var work = new Work();
     work.chance = new Random(1);
     Quota extras = new Quota(6);
@@ -251,7 +247,7 @@ class ConnectionThreadsTest {
     }
     await()
         .pollInterval(1, TimeUnit.MILLISECONDS)
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> {
           pool.wakeReaderIfStalled();
           return done.get() == pieces;
@@ -264,7 +260,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void aPoolThatIsDismissedBeforeItBeginsEndsWhenItsFirstThreadHasCome() {
+  void aPoolDismissedBeforeItStartsEndsOnceItsFirstThreadRuns() {
     var work = new Work();
     work.coming.add(Optional.empty());
     var pool = new ConnectionThreads<>(work, "pool", threads, 5, new Quota(10));
@@ -275,10 +271,11 @@ class ConnectionThreadsTest {
   }
 
   /**
-   * A pool that has lent its reader role needs no thread, and does not end until the role is returned.
+   * A pool that has lent its reader role needs no thread, and does not end until the role is
+   * returned.
    */
   @Test
-  void aLentRoleKeepsAPoolWithoutThreads() throws InterruptedException {
+  void aLentRoleKeepsAPoolAliveWithoutThreads() throws InterruptedException {
     var lends = new AtomicBoolean(true);
     var lent = new CountDownLatch(1);
     var work =
@@ -309,7 +306,7 @@ class ConnectionThreadsTest {
   }
 
   @Test
-  void aPoolEndsWhenTheRoleComesBackThatItHadLent() throws InterruptedException {
+  void aPoolEndsWhenItsLentRoleIsReturned() throws InterruptedException {
     var lent = new CountDownLatch(1);
     var work =
         new Work() {

@@ -21,13 +21,13 @@ class EndpointTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"localhost:1", "[fe80::1]:65535", ":10809", "unix:/run/x"})
-  void whatIsPrintedCanBeReadAgain(String text) {
+  void aFormattedEndpointCanBeParsed(String text) {
     assertThat(Endpoint.parse(text)).hasToString(text);
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"", "localhost", "::1:5", "host:65536", "host:x", "host:-1", "unix:"})
-  void whatIsNoAddressIsRefusedWithTheTextInTheMessage(String text) {
+  void anInvalidAddressIsRefusedAndQuotedInTheMessage(String text) {
     assertThatThrownBy(() -> Endpoint.parse(text))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("address \"" + text + "\"");

@@ -8,7 +8,7 @@ import org.junit.jupiter.api.Test;
 class InheritedSocketTest {
 
   @Test
-  void oneSocketForThisProcessIsTakenAndNothingElse() {
+  void onlyASingleSocketForThisProcessIsAccepted() {
     assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 7)).isTrue();
     assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "1"), 8)).isFalse();
     assertThat(InheritedSocket.isOurs(Map.of("LISTEN_PID", "7", "LISTEN_FDS", "2"), 7)).isFalse();

@@ -25,12 +25,12 @@ class PipeliningDetectorTest {
   }
 
   @Test
-  void aClientThatAlwaysWaitsForItsAnswerIsNot() {
+  void aSynchronousClientIsNotExpectedToSendMore() {
     settle();
   }
 
   @Test
-  void anotherRequestInFlightOrHereAlreadyChangesThatAtOnce() {
+  void aConcurrentRequestImmediatelyIndicatesPipelining() {
     settle();
     assertThat(pace.expectMore(1, false, false)).isTrue();
     assertThat(lone(false)).isTrue();
@@ -40,7 +40,7 @@ class PipeliningDetectorTest {
   }
 
   @Test
-  void someThatLieReadyAreChance() {
+  void occasionallyReadyRequestsDoNotIndicatePipelining() {
     settle();
     for (int i = 0; i < 100; i++) {
       assertThat(lone(i % 5 > 0)).isFalse();
@@ -48,7 +48,7 @@ class PipeliningDetectorTest {
   }
 
   @Test
-  void requestsThatAlwaysLieReadyChangeThatToo() {
+  void alwaysReadyRequestsIndicatePipelining() {
     settle();
     int ready = 0;
     while (!lone(true)) {

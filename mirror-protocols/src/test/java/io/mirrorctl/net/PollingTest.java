@@ -8,10 +8,8 @@ import org.junit.jupiter.api.Test;
 class PollingTest {
   private final Polling polling = new Polling();
 
-  /**
-   * Simulates reads for which no data arrives in time, and returns how many of them polled.
-   */
-  private int polledInVain(int reads) {
+  /** Simulates reads for which no data arrives in time, and returns how many of them polled. */
+  private int countUnsuccessfulPolls(int reads) {
     int polled = 0;
     for (int i = 0; i < reads; i++) {
       if (polling.isWorthwhile()) {
@@ -23,13 +21,13 @@ class PollingTest {
   }
 
   @Test
-  void aClientThatIsSlowCostsHardlyAnything() {
-    assertThat(polledInVain(100_000)).isBetween(50, 120);
+  void aSlowClientIsRarelyPolled() {
+    assertThat(countUnsuccessfulPolls(100_000)).isBetween(50, 120);
   }
 
   @Test
-  void aClientThatBecomesQuickIsFoundAgain() {
-    int _ = polledInVain(100_000);
+  void pollingResumesWhenAClientBecomesFast() {
+    int _ = countUnsuccessfulPolls(100_000);
     int left = 0;
     while (!polling.isWorthwhile()) {
       left++;

@@ -2,7 +2,7 @@ package io.mirrorctl.net;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class RequestDispatcherTest {
   private static final String NOTICE = "notice";
 
@@ -58,10 +58,11 @@ class RequestDispatcherTest {
   }
 
   /**
-   * Otherwise, a client with many requests in flight would be served by a single thread after each ping.
+   * Otherwise, a client with many requests in flight would be served by a single thread after each
+   * ping.
    */
   @Test
-  void aMessageThatAnswersNothingEndsNoRequest() {
+  void anUnsolicitedMessageCompletesNoRequest() {
     while (!exchange.next().lone()) {
       exchange.ended("answer");
     }
@@ -70,16 +71,14 @@ class RequestDispatcherTest {
   }
 
   @Test
-  void aRequestThatNobodyCanAnswerEndsTheExchange() throws InterruptedException {
+  void anUnanswerableRequestEndsTheExchange() throws InterruptedException {
     requests.begin = false;
     exchange.serve();
     exchange.awaitOver();
     assertThat(exchange.isCut()).isTrue();
   }
 
-  /**
-   * An endless stream of requests, each of which starts immediately.
-   */
+  /** An endless stream of requests, each of which starts immediately. */
   private static final class Requests implements RequestDispatcher.Protocol<String, String> {
     private boolean begin = true;
 
@@ -142,10 +141,8 @@ class RequestDispatcherTest {
     }
   }
 
-  /**
-   * An encoder that accepts all replies and sends none.
-   */
-  private static final class Unsent implements Outbox.BatchEncoder<String> {
+  /** An encoder that accepts all replies and sends none. */
+  private static final class Unsent implements OutgoingMessageQueue.BatchEncoder<String> {
     @Override
     public boolean hasRoom() {
       return true;

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.nbd.Certificates;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
@@ -29,10 +29,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/**
- * Tests both ends of a TLS stream.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests both ends of a TLS stream. */
+@Timeout(TestTimeout.SECONDS)
 class TlsTransportTest {
   @TempDir static Path shared;
   private static Certificates certificates;
@@ -122,7 +120,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void whoLooksForMoreDoesNotWait() throws IOException {
+  void checkingForMoreDataDoesNotBlock() throws IOException {
     ByteBuffer into = ByteBuffer.allocate(100);
     assertThat(server.readNow(into)).isZero();
 
@@ -137,7 +135,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void whoEndsAnOldStreamBehindAMessageGetsNoAnswer() throws Exception {
+  void aTls12PeerThatClosesAfterAMessageGetsNoReply() throws Exception {
     disconnect();
     connect("TLSv1.2");
     client.write(bytes(10, 7));
@@ -158,7 +156,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void aWidenedStreamSendsALongMessageWithoutWaiting() throws IOException {
+  void enlargedBuffersSendALongMessageWithoutBlocking() throws IOException {
     ByteBuffer sent = bytes(100_000, 11);
     ByteBuffer[] parts = {sent.duplicate()};
     assertThat(server.writeNow(parts, 1)).isFalse();
@@ -174,7 +172,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void recordsThatHaveArrivedSurviveTheWidening() throws IOException {
+  void receivedRecordsSurviveEnlargingTheBuffers() throws IOException {
     server.write(bytes(10, 12));
     server.write(bytes(20, 13));
     assertThat(readFully(client, 10)).isEqualTo(bytes(10, 12));
@@ -185,7 +183,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void whatThePeerDoesNotTakeNowIsSentBeforeWhatFollows() throws IOException {
+  void unsentDataIsSentBeforeLaterData() throws IOException {
     int pieces = 0;
     boolean left;
     do {
@@ -205,7 +203,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void newKeysAreAgreedOnWhileAWriterWaits() throws IOException {
+  void keysAreUpdatedWhileAWriterIsBlocked() throws IOException {
     ByteBuffer sent = bytes(5_000_000, 7);
     CompletableFuture<Void> writing =
         meanwhile(() -> {
@@ -222,7 +220,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void whoAsksForNewKeysAndTakesNoneIsLeft() {
+  void aPeerThatRequestsKeyUpdatesWithoutReadingIsRejected() {
     assertThatThrownBy(
             () -> {
               while (true) {
@@ -236,7 +234,7 @@ class TlsTransportTest {
   }
 
   @Test
-  void longMessagesPassBothWaysAtOnce() throws IOException {
+  void longMessagesPassInBothDirectionsConcurrently() throws IOException {
     ByteBuffer there = bytes(5_000_011, 5);
     ByteBuffer back = bytes(3_000_017, 6);
     CompletableFuture<Void> writing =

@@ -19,7 +19,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Tests the properties that hold for every command, regardless of its CDB and the amount of data that comes with it.
+ * Tests the properties that hold for every command, regardless of its CDB and the amount of data
+ * that comes with it.
  */
 class AnyCommandTest {
   private static final int BLOCKS = 64;
@@ -33,7 +34,7 @@ class AnyCommandTest {
 
   @ParameterizedTest
   @MethodSource("commands")
-  void changesOnlyWhatItNamesAndKeepsNothing(Opcode row) {
+  void changesOnlyTheAddressedBlocksAndLeaksNoBuffer(Opcode row) {
     var random = new Random(row.code() << 5 | row.action());
     for (int i = 0; i < ROUNDS; i++) {
       check(cdb(row, random), random.nextInt(8) * BLOCK + random.nextInt(4) / 3 * 100);
@@ -54,7 +55,10 @@ class AnyCommandTest {
     if (row.hasAction()) {
       cdb[1] = (byte) (right ? (cdb[1] & ~0x1f) | row.action() : cdb[1]);
     }
-    if (row.length() > 6 && random.nextInt(8) > 0) { // Use small numbers in the fields where most commands have their address and length.
+    if (row.length() > 6
+        && random.nextInt(8)
+            > 0) { // Use small numbers in the fields where most commands have their address and
+                   // length.
       Arrays.fill(cdb, 2, row.length() - 2, (byte) 0);
       cdb[row.length() == 16 ? 9 : 5] = (byte) random.nextInt(BLOCKS);
       cdb[row.length() == 10 ? 8 : row.length() - 3] = (byte) random.nextInt(8);
@@ -62,9 +66,7 @@ class AnyCommandTest {
     return cdb;
   }
 
-  /**
-   * Sends a command to a unit of 64 blocks, both synchronously and asynchronously.
-   */
+  /** Sends a command to a unit of 64 blocks, both synchronously and asynchronously. */
   static void check(byte[] cdb, int dataBytes) {
     check(cdb, dataBytes, false); // The first run fills the buffer pool.
     long idle = AlignedBuffers.shared().idleBytes();

@@ -56,7 +56,7 @@ class BlocksTest {
   }
 
   @Test
-  void longTransfersGoInPiecesThatTheDeviceTakes() {
+  void longTransfersAreSplitToFitTheDevice() {
     assertThat(Initiator.outcome(initiator.run("2a 08 00000003 00 00c8 00", random(200 * 512))))
         .isEqualTo("GOOD");
 
@@ -65,7 +65,7 @@ class BlocksTest {
   }
 
   @Test
-  void onlyForceUnitAccessMakesAWriteDurableAtOnce() {
+  void onlyForceUnitAccessMakesAWriteDurableImmediately() {
     initiator.run("2a 10 00000000 00 0001 00", new byte[512]);
     // In WRITE(6), the FUA bit's position is part of the address, which is then out of range.
     initiator.run("0a 080000 01 00", new byte[512]);
@@ -75,7 +75,7 @@ class BlocksTest {
   }
 
   @Test
-  void noBlocksMean256InTheShortestCommandsAndNothingInOthers() {
+  void aZeroLengthMeans256BlocksOnlyInSixByteCommands() {
     assertThat(initiator.take("08 000000 00 00").gives()).isEqualTo(256 * 512);
     assertThat(initiator.take("0a 000000 00 00").takes()).isEqualTo(256 * 512);
 
@@ -97,14 +97,14 @@ class BlocksTest {
         "8a 00 ffffffffffffffff 00000001 00 00",
         "8a 00 ffffffffffffffff 00000000 00 00"
       })
-  void whatEndsBehindTheLastBlockIsRefused(String cdb) {
+  void aRangeBeyondTheLastBlockIsRefused(String cdb) {
     assertThat(initiator.take(cdb).takes()).isZero();
     assertThat(initiator.outcome(cdb)).isEqualTo("5/2100");
     assertThat(disk.takeCalls()).isEmpty();
   }
 
   @Test
-  void writesAsMuchAsCame() {
+  void writesOnlyTheDataReceived() {
     ScsiResult result = initiator.run("2a 00 00000000 00 0002 00", random(512));
 
     assertThat(Initiator.outcome(result)).isEqualTo("GOOD");
@@ -139,7 +139,7 @@ class BlocksTest {
     "CLOSED, BUSY",
     "BUSY, BUSY"
   })
-  void tellsOfADevicesErrorWhatInitiatorsUnderstand(IoFailure failure, String outcome) {
+  void translatesDeviceErrorsForInitiators(IoFailure failure, String outcome) {
     disk.fail(1, failure);
 
     assertThat(Initiator.outcome(initiator.run("2a 00 00000000 00 0002 00", new byte[1024])))

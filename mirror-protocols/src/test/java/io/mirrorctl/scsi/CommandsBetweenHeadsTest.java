@@ -31,16 +31,15 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Tests specific schedules of commands that head A forwards to head B, in simulated time. B is the master, and holds the range lock for block 5.
+ * Tests specific schedules of commands that head A forwards to head B, in simulated time. B is the
+ * master, and holds the range lock for block 5.
  */
 @ExtendWith(SuppressLogging.class)
 class CommandsBetweenHeadsTest {
   private static final int BLOCK = MemoryDisk.BLOCK;
   private static final String WRITE = "2a 00 00000005 00 0001 00";
 
-  /**
-   * A delay that is short enough for the link to stay up.
-   */
+  /** A delay that is short enough for the link to stay up. */
   private static final Duration DELAY = Duration.ofMillis(100);
 
   private final Simulation simulation = new Simulation(1);
@@ -62,23 +61,17 @@ class CommandsBetweenHeadsTest {
     simulation.run(Duration.ofSeconds(2)); // Run until the heads have received each other's pings.
   }
 
-  /**
-   * A head, and its view of the disk.
-   */
+  /** A head, and its view of the disk. */
   private final class Head extends ForwardingDevice implements SharedRanges {
     private final String name;
     private final int number;
     private final ScsiTarget target;
     private final CommandProxy proxy;
 
-    /**
-     * The blocks whose range locks this head holds.
-     */
+    /** The blocks whose range locks this head holds. */
     private final Set<Long> has = new HashSet<>();
 
-    /**
-     * A write waits for this future before it starts.
-     */
+    /** A write waits for this future before it starts. */
     private CompletableFuture<Void> way = CompletableFuture.completedFuture(null);
 
     private boolean adopts = true;
@@ -94,12 +87,12 @@ class CommandsBetweenHeadsTest {
       var groups =
           new TwoHeads(AccessState.NON_OPTIMIZED, number) {
             @Override
-            public @Nullable MasterPath proxy() {
+            public @Nullable MasterForwardingPath proxy() {
               return isProxyMode ? proxy : null;
             }
 
             @Override
-            public @Nullable MasterPath neighbour() {
+            public @Nullable MasterForwardingPath neighbour() {
               return isProxyMode ? null : proxy;
             }
           };
@@ -153,9 +146,7 @@ class CommandsBetweenHeadsTest {
     }
   }
 
-  /**
-   * Runs a task on a simulated thread until the task blocks.
-   */
+  /** Runs a task on a simulated thread until the task blocks. */
   private <T> CompletableFuture<T> begin(Callable<T> work) {
     var end = new CompletableFuture<T>();
     env.io()
@@ -175,9 +166,7 @@ class CommandsBetweenHeadsTest {
     return of.join();
   }
 
-  /**
-   * Sends a write of one block as a portal does, without a thread if possible.
-   */
+  /** Sends a write of one block as a portal does, without a thread if possible. */
   private CompletableFuture<String> write(Initiator host, String cdb, int value) {
     return begin(() -> {
       ScsiCommand command = host.take(cdb);
@@ -304,9 +293,7 @@ class CommandsBetweenHeadsTest {
     assertThat(writers).containsExactly("B");
   }
 
-  /**
-   * B has not yet noticed that the link is down, and starts the write late.
-   */
+  /** B has not yet noticed that the link is down, and starts the write late. */
   @Test
   void aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore() {
     Initiator host = a.host();
@@ -338,7 +325,7 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void aHeadThatADiskHoldsUpGetsNoMoreVisits() {
+  void aHeadWithAStalledDiskGetsNoMoreForwardedCommands() {
     Initiator host = a.host();
     b.has.add(7L);
     String elsewhere = "2a 00 00000007 00 0001 00";
@@ -355,9 +342,7 @@ class CommandsBetweenHeadsTest {
     assertThat(writers).containsExactly("A", "B", "B");
   }
 
-  /**
-   * Each long write waits for the command that its head has forwarded.
-   */
+  /** Each long write waits for the command that its head has forwarded. */
   @Test
   void visitsThatCrossWaitForNoLongWrite() {
     List<Initiator> all = List.of(a.host(), b.host(), a.host(), b.host());
@@ -376,18 +361,16 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
-  void aVisitThatLosesItsTurnGoesBack() {
+  void aForwardedCommandThatLosesItsTurnIsReturned() {
     ScsiCommand visit = writeOfGuest(b, a.host());
     assertThat(visit.visit()).isEqualTo(SharedRanges.Visit.SERVED);
 
     goesBackDuringALongWrite(visit, b.host());
   }
 
-  /**
-   * After a change of the master, forwarded writes can be in flight in both directions.
-   */
+  /** After a change of the master, forwarded writes can be in flight in both directions. */
   @Test
-  void aWriteForAFormerMasterWaitsForNoLongWrite() {
+  void aWriteForAFormerMasterDoesNotWaitForALongWrite() {
     ScsiCommand write = writeOfGuest(a, b.host());
     isProxyMode = true; // From now on, only B uses the disk.
 
@@ -402,7 +385,7 @@ class CommandsBetweenHeadsTest {
 
   private void goesBackDuringALongWrite(ScsiCommand write, Initiator host) {
     ScsiCommand longer = host.take("8a 00 0000000000000000 00008800 00 00");
-    ByteBuffer piece = ByteBuffer.allocate(LongCommand.PIECE_BYTES);
+    ByteBuffer piece = ByteBuffer.allocate(OversizedCommandSplitter.PIECE_BYTES);
     assertThat(outcome(begin(() -> longer.execute(piece, Initiator.PATIENT))))
         .isEqualTo(ScsiResult.GOOD);
 
@@ -410,11 +393,9 @@ class CommandsBetweenHeadsTest {
         .isNull();
   }
 
-  /**
-   * Head A does not know the size of the unit.
-   */
+  /** Head A does not know the size of the unit. */
   @Test
-  void theMasterGetsNoPieceOfAWriteThatEndsOutside() {
+  void theMasterGetsNoPieceOfAnOutOfRangeWrite() {
     isProxyMode = true;
     Initiator host = a.host();
     byte[] data = new byte[17 << 20];

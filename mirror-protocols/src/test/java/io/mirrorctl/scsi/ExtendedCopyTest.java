@@ -43,8 +43,8 @@ class ExtendedCopyTest {
       new LogicalUnit(
           new MemoryDisk(BYTES), shape(3, 512), Initiator.newState(HIDDEN), Env.system());
 
-  private static UnitProperties shape(int number, int blockSize) {
-    return new UnitProperties(
+  private static LogicalUnitProperties shape(int number, int blockSize) {
+    return new LogicalUnitProperties(
         new UUID(0, number), "unit" + number, blockSize, 4096, true, false, false);
   }
 
@@ -53,7 +53,7 @@ class ExtendedCopyTest {
     target.map(0, new LogicalUnit(disk, shape(1, 512), Initiator.newState(ONE), Env.system()));
     target.map(5, new LogicalUnit(otherDisk, shape(2, 4096), otherState, Env.system()));
     new ScsiTarget("iqn.2026-01.test:others").map(0, hidden);
-    initiator.hearOut(target);
+    initiator.drainAttentions(target);
     for (int i = 0; i < 64; i++) {
       byte[] block = new byte[512];
       Arrays.fill(block, (byte) (i + 1));
@@ -62,9 +62,7 @@ class ExtendedCopyTest {
     }
   }
 
-  /**
-   * Builds a parameter list from the given units and segment descriptors.
-   */
+  /** Builds a parameter list from the given units and segment descriptors. */
   static byte[] list(int id, long[] units, String... segments) {
     ByteBuffer list = ByteBuffer.allocate(16 + units.length * 32 + segments.length * 28);
     list.put((byte) id).put((byte) 0).putShort((short) (units.length * 32));
@@ -115,11 +113,11 @@ class ExtendedCopyTest {
   }
 
   @Test
-  void whatOverlapsIsCopiedAsItWas() {
+  void overlappingRangesAreCopiedFromTheOriginalData() {
     byte[] before = expected(64);
     MemoryDisk large = new MemoryDisk(BYTES);
     target.map(6, new LogicalUnit(large, shape(4, 512), Initiator.newState(4), Env.system()));
-    initiator.hearOut(target);
+    initiator.drainAttentions(target);
     byte[] data = new byte[1000 * 512];
     new Random(1).nextBytes(data);
     for (int i = 0; i < 1000; i += 100) {
@@ -138,14 +136,12 @@ class ExtendedCopyTest {
     assertThat(expected(64)).isEqualTo(before);
   }
 
-  /**
-   * The unit's other head may be writing to it.
-   */
+  /** The unit's other head may be writing to it. */
   @Test
   void nothingIsCopiedToAUnitThatThisHeadDoesNotServe() {
     var heads = new TwoHeads(AccessState.STANDBY);
     target.map(5, new LogicalUnit(otherDisk, shape(2, 4096), otherState, heads, Env.system()));
-    initiator.hearOut(target);
+    initiator.drainAttentions(target);
     byte[] list = list(0, new long[] {OTHER, ONE}, segment(1, 0, 16, 0, 3));
     assertThat(copy(list)).isEqualTo("GOOD");
     heads.force(1, AccessState.STANDBY);
@@ -154,7 +150,7 @@ class ExtendedCopyTest {
   }
 
   @Test
-  void nobodyReachesAUnitThatTheyDoNotSee() {
+  void aCopyCannotReachAUnitHiddenFromTheInitiator() {
     assertThat(copy(list(0, new long[] {ONE, HIDDEN}, segment(0, 1, 8, 0, 0)))).isEqualTo("a/0d02");
     assertThat(copy(list(0, new long[] {ONE, HIDDEN}, segment(1, 0, 8, 0, 0)))).isEqualTo("a/0d02");
     assertThat(copy(list(0, new long[] {ONE}, segment(0, 1, 8, 0, 0)))).isEqualTo("a/0d02");
@@ -162,9 +158,7 @@ class ExtendedCopyTest {
     assertThat(copy(list(0, new long[] {ONE}, segment(0, 0, 8, -1, 0)))).isEqualTo("a/0d02");
   }
 
-  /**
-   * A copy must not access a unit on which the initiator's own commands would be refused.
-   */
+  /** A copy must not access a unit on which the initiator's own commands would be refused. */
   @Test
   void reservationsOfBothUnitsCount() throws Exception {
     byte[] there = list(0, new long[] {ONE, OTHER}, segment(0, 1, 8, 0, 0));
@@ -191,11 +185,9 @@ class ExtendedCopyTest {
                         Optional.of(new Held(type, Optional.of(who))))));
   }
 
-  /**
-   * A restarted copy would copy data that the first attempt has already overwritten.
-   */
+  /** A restarted copy would copy data that the first attempt has already overwritten. */
   @Test
-  void aCopyThatItsInitiatorGivesUpIsNotBegunAnew() {
+  void anAbandonedCopyIsNotRestarted() {
     var asked = new AtomicInteger();
     var impatient =
         new ScsiCommand.Caller() {
@@ -227,10 +219,11 @@ class ExtendedCopyTest {
   }
 
   /**
-   * After a BUSY status, the initiator would retry and copy data that the first part of the copy has changed.
+   * After a BUSY status, the initiator would retry and copy data that the first part of the copy
+   * has changed.
    */
   @Test
-  void aCopyThatHasBegunIsNotToBeRepeated() {
+  void aStartedCopyIsNotRetryable() {
     byte[] list = list(0, new long[] {ONE}, segment(0, 0, 1000, 0, 8));
     disk.failWithoutMemory(1);
     assertThat(copy(list)).isEqualTo("BUSY");
@@ -249,7 +242,7 @@ class ExtendedCopyTest {
   }
 
   @Test
-  void aListIsRefusedForTheFirstThingThatIsWrongWithIt() {
+  void aListIsRefusedForItsFirstError() {
     byte[] good = list(0, new long[] {ONE}, segment(0, 0, 8, 0, 100));
     assertThat(copy(Arrays.copyOf(good, good.length - 1))).isEqualTo("5/1a00");
     assertThat(copy(Arrays.copyOf(good, 15))).isEqualTo("5/1a00");
@@ -270,7 +263,7 @@ class ExtendedCopyTest {
   }
 
   @Test
-  void theLimitsAreTold() {
+  void theLimitsAreReported() {
     ByteBuffer limits =
         ByteBuffer.wrap(Initiator.bytes(initiator.run("84 03 00 00000000000000 00000400 00 00")));
     assertThat(limits.getInt(0)).isEqualTo(limits.limit() - 4);

@@ -10,8 +10,8 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.Lun;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -19,13 +19,9 @@ import java.util.HexFormat;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
-/**
- * A test initiator that sends commands through one nexus, as a transport does.
- */
+/** A test initiator that sends commands through one nexus, as a transport does. */
 final class Initiator {
-  /**
-   * A caller that waits for every command until it has ended.
-   */
+  /** A caller that waits for every command until it has ended. */
   static final ScsiCommand.Caller PATIENT =
       new ScsiCommand.Caller() {
         @Override
@@ -55,42 +51,32 @@ final class Initiator {
     this(target, number, 1);
   }
 
-  /**
-   * Creates an initiator that connects through the given target port.
-   */
+  /** Creates an initiator that connects through the given target port. */
   Initiator(ScsiTarget target, int number, int port) {
     this.nexus = target.connect(new InitiatorPort("iqn.2026-01.test:host" + number, number), port);
-    hearOut(target);
+    drainAttentions(target);
   }
 
-  /**
-   * Sends commands to all units until none has a pending unit attention.
-   */
-  void hearOut(ScsiTarget target) {
+  /** Sends commands to all units until none has a pending unit attention. */
+  void drainAttentions(ScsiTarget target) {
     for (int lun : target.units().keySet()) {
       while (outcome(run(lun, "00 00000000 00", new byte[0])).startsWith("6/")) {}
     }
   }
 
-  /**
-   * Returns a target with one unit, LUN 0.
-   */
+  /** Returns a target with one unit, LUN 0. */
   static ScsiTarget targetOf(MemoryDisk disk, int blockSize) {
     return targetOf(disk, shape(blockSize));
   }
 
-  /**
-   * Returns a target with one unit that has the given properties.
-   */
-  static ScsiTarget targetOf(MemoryDisk disk, UnitProperties shape) {
+  /** Returns a target with one unit that has the given properties. */
+  static ScsiTarget targetOf(MemoryDisk disk, LogicalUnitProperties shape) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(disk, shape, newState(), Env.system()));
     return target;
   }
 
-  /**
-   * Returns a target with a unit that has several heads.
-   */
+  /** Returns a target with a unit that has several heads. */
   static ScsiTarget targetOf(BlockDevice disk, PortGroups heads, Env env) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(disk, shape(512), newState(), heads, env));
@@ -101,46 +87,38 @@ final class Initiator {
     return newState(1);
   }
 
-  /**
-   * Returns the state of a new unit, which is not persisted.
-   */
+  /** Returns the state of a new unit, which is not persisted. */
   static LunState newState(long identity) {
     return newState(identity, Env.system());
   }
 
   static LunState newState(long identity, Env env) {
     try {
-      return LunState.open(new ForgetfulStore(), identity, env);
+      return LunState.open(new NoOpLunStore(), identity, env);
     } catch (IOException e) {
       throw new AssertionError(e);
     }
   }
 
-  static UnitProperties shape(int blockSize) {
-    return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
+  static LogicalUnitProperties shape(int blockSize) {
+    return new LogicalUnitProperties(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
   }
 
-  /**
-   * Returns the properties of a thick unit, whose blocks are all allocated.
-   */
-  static UnitProperties thick(int blockSize) {
-    return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, false, false, false);
+  /** Returns the properties of a thick unit, whose blocks are all allocated. */
+  static LogicalUnitProperties thick(int blockSize) {
+    return new LogicalUnitProperties(new UUID(1, 2), "data", blockSize, 4096, false, false, false);
   }
 
   Nexus nexus() {
     return nexus;
   }
 
-  /**
-   * Creates a command for LUN 0 from a CDB in hexadecimal.
-   */
+  /** Creates a command for LUN 0 from a CDB in hexadecimal. */
   ScsiCommand take(String cdb) {
     return nexus.take(0, HexFormat.of().parseHex(cdb.replace(" ", "")));
   }
 
-  /**
-   * Runs a command that sends no data to the unit.
-   */
+  /** Runs a command that sends no data to the unit. */
   ScsiResult run(String cdb) {
     return execute(take(cdb), null);
   }
@@ -149,9 +127,7 @@ final class Initiator {
     return requireNonNull(command.execute(data, PATIENT));
   }
 
-  /**
-   * Runs a command that sends no data to the unit, and returns its outcome.
-   */
+  /** Runs a command that sends no data to the unit, and returns its outcome. */
   String outcome(String cdb) {
     ScsiResult result = run(cdb);
     byte[] _ = bytes(result);
@@ -167,16 +143,12 @@ final class Initiator {
     return details(result);
   }
 
-  /**
-   * Runs a command that sends data to the unit.
-   */
+  /** Runs a command that sends data to the unit. */
   ScsiResult run(String cdb, byte[] data) {
     return run(0, cdb, data);
   }
 
-  /**
-   * Runs a command that sends data to the given LUN.
-   */
+  /** Runs a command that sends data to the given LUN. */
   ScsiResult run(int lun, String cdb, byte[] data) {
     ScsiCommand command =
         nexus.take(Lun.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
@@ -200,9 +172,7 @@ final class Initiator {
     return result;
   }
 
-  /**
-   * Runs a command that must succeed, and returns the data of all its pieces.
-   */
+  /** Runs a command that must succeed, and returns the data of all its pieces. */
   byte[] read(String cdb) {
     var all = new ByteArrayOutputStream();
     for (ScsiCommand command = take(cdb); command != null; command = command.rest()) {
@@ -214,7 +184,8 @@ final class Initiator {
   }
 
   /**
-   * Returns a result's data, or an empty array if there is none, and releases the buffer to the pool.
+   * Returns a result's data, or an empty array if there is none, and releases the buffer to the
+   * pool.
    */
   static byte[] bytes(ScsiResult result) {
     ByteBuffer data = result.data();
@@ -229,9 +200,7 @@ final class Initiator {
     return bytes;
   }
 
-  /**
-   * Formats a result as {@code GOOD}, or as a sense code such as {@code 5/2400}.
-   */
+  /** Formats a result as {@code GOOD}, or as a sense code such as {@code 5/2400}. */
   static String outcome(ScsiResult result) {
     @Nullable ByteBuffer sense = result.sense();
     return sense == null
@@ -240,7 +209,8 @@ final class Initiator {
   }
 
   /**
-   * Formats a result with its sense details: {@code 3/1100 at 7}, {@code 5/2400 in byte 2 bit 4}, {@code 2/041b done 32768}.
+   * Formats a result with its sense details: {@code 3/1100 at 7}, {@code 5/2400 in byte 2 bit 4},
+   * {@code 2/041b done 32768}.
    */
   static String details(ScsiResult result) {
     @Nullable ByteBuffer sense = result.sense();

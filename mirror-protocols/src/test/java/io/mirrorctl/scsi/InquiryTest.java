@@ -18,11 +18,11 @@ class InquiryTest {
   private final ScsiTarget target = new ScsiTarget("iqn.2026-01.test:disks");
   private final Initiator initiator = initiator(shape(true, false));
 
-  private static UnitProperties shape(boolean thin, boolean removable) {
-    return new UnitProperties(new UUID(1, 2), "data", 512, 4096, thin, removable, false);
+  private static LogicalUnitProperties shape(boolean thin, boolean removable) {
+    return new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, thin, removable, false);
   }
 
-  private Initiator initiator(UnitProperties shape) {
+  private Initiator initiator(LogicalUnitProperties shape) {
     target.map(
         0, new LogicalUnit(new MemoryDisk(1 << 20), shape, Initiator.newState(UNIT), Env.system()));
     return new Initiator(target, 1);
@@ -49,20 +49,20 @@ class InquiryTest {
   }
 
   @Test
-  void aRemovableMediumIsTold() {
+  void aRemovableMediumIsReported() {
     assertThat(bytes(initiator(shape(true, true)).run("12 00 00 00ff 00"))[1])
         .isEqualTo((byte) 0x80);
   }
 
   @Test
-  void aNumberWithoutAUnitSaysSo() {
+  void anUnmappedLunIsReportedAsSuch() {
     byte[] data = bytes(initiator.run(9, "12 00 00 00ff 00", new byte[0]));
     assertThat(data[0]).isEqualTo((byte) 0x7f);
     assertThat(outcome(initiator.run(9, "00 00000000 00", new byte[0]))).isEqualTo("5/2500");
   }
 
   @Test
-  void eachListedPageIsThereAsLongAsItSays() {
+  void eachListedPageExistsAndHasItsStatedLength() {
     byte[] pages = bytes(initiator.run("12 01 00 00ff 00"));
     List<String> found = new ArrayList<>();
     for (int i = 4; i < pages.length; i++) {
@@ -107,7 +107,7 @@ class InquiryTest {
   }
 
   @Test
-  void limitsDependOnTheShape() {
+  void limitsDependOnTheUnitProperties() {
     assertThat(page("b0"))
         .isEqualTo(
             "00ff" // WRITE SAME may omit the block count; COMPARE AND WRITE
@@ -156,7 +156,7 @@ class InquiryTest {
   }
 
   @Test
-  void requestSenseTellsTheStateAndLeavesAttentions() {
+  void requestSenseReportsTheStateAndKeepsAttentionsPending() {
     ScsiTarget other = new ScsiTarget("iqn.2026-01.test:other");
     target.units().forEach(other::map);
     Initiator late = new Initiator(other, 2);

@@ -21,32 +21,28 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A thin in-memory disk that records its changes and fails on demand. A request that violates the {@link BlockDevice} contract fails the test.
+ * A thin in-memory disk that records its changes and fails on demand. A request that violates the
+ * {@link BlockDevice} contract fails the test.
  */
 final class MemoryDisk implements BlockDevice {
   static final int BLOCK = 512;
   private static final int LONGEST = 64 << 10;
 
-  /**
-   * The requests that the disk has received, such as {@code write 512+1024 durable}.
-   */
+  /** The requests that the disk has received, such as {@code write 512+1024 durable}. */
   final List<String> calls = new ArrayList<>();
 
   private final List<Runnable> underWay = new ArrayList<>();
 
-  /**
-   * Whether the disk accepts asynchronous requests, which {@link #finish} completes.
-   */
+  /** Whether the disk accepts asynchronous requests, which {@link #finish} completes. */
   boolean starts;
 
   /**
-   * The reason why the disk is unavailable and has no size, like an array that is not running; null if the disk is available.
+   * The reason why the disk is unavailable and has no size, like an array that is not running; null
+   * if the disk is available.
    */
   volatile @Nullable IoFailure away;
 
-  /**
-   * The number of bytes at the end of the disk that are not visible yet.
-   */
+  /** The number of bytes at the end of the disk that are not visible yet. */
   volatile int hidden;
 
   private volatile long losses;
@@ -73,23 +69,17 @@ final class MemoryDisk implements BlockDevice {
     failure = with;
   }
 
-  /**
-   * Makes one request fail for lack of memory: the next request, or a later one.
-   */
+  /** Makes one request fail for lack of memory: the next request, or a later one. */
   synchronized void failWithoutMemory(int which) {
     untilMemoryIsShort = which;
   }
 
-  /**
-   * Makes the next update or flush take effect and then report a failure.
-   */
+  /** Makes the next update or flush take effect and then report a failure. */
   synchronized void failAfterwards(IoFailure with) {
     afterwards = Optional.of(with);
   }
 
-  /**
-   * Simulates a loss of unflushed writes, which one flush reports.
-   */
+  /** Simulates a loss of unflushed writes, which one flush reports. */
   synchronized void lose(IoFailure with) {
     losses = losses + 1;
     failAfterwards(with);
@@ -103,9 +93,7 @@ final class MemoryDisk implements BlockDevice {
     }
   }
 
-  /**
-   * Clears all injected failures.
-   */
+  /** Clears all injected failures. */
   synchronized void heal() {
     broken.clear();
   }
@@ -223,9 +211,7 @@ final class MemoryDisk implements BlockDevice {
     }
   }
 
-  /**
-   * Executes the submitted asynchronous requests, and returns their number.
-   */
+  /** Executes the submitted asynchronous requests, and returns their number. */
   int finish() {
     List<Runnable> all = List.copyOf(underWay);
     underWay.clear();

@@ -21,7 +21,7 @@ class NotReadyTest {
   private final Initiator initiator = new Initiator(Initiator.targetOf(disk, 512), 1);
 
   @Test
-  void aUnitWhoseDeviceIsAwayTellsOnlyWhatItIs() {
+  void aUnitWithAnUnavailableDeviceReportsOnlyItsIdentity() {
     disk.away = IoFailure.GONE;
     // The first command may receive a unit attention.
     ScsiResult _ = initiator.run("00 00000000 00");
@@ -33,11 +33,9 @@ class NotReadyTest {
     assertThat(Initiator.outcome(initiator.run("12 00 00 0024 00"))).isEqualTo("GOOD");
   }
 
-  /**
-   * Initiators retry a command if the disk is busy, but fail it if the disk is not ready.
-   */
+  /** Initiators retry a command if the disk is busy, but fail it if the disk is not ready. */
   @Test
-  void aUnitWhoseDeviceIsAboutToComeIsBusy() {
+  void aUnitWhoseDeviceIsStartingIsBusy() {
     // The first command may receive a unit attention.
     ScsiResult _ = initiator.run("00 00000000 00");
     disk.away = IoFailure.BUSY;
@@ -49,10 +47,11 @@ class NotReadyTest {
   }
 
   /**
-   * The device's disks were briefly unreachable. If there is another path, the initiator need not wait.
+   * The device's disks were briefly unreachable. If there is another path, the initiator need not
+   * wait.
    */
   @Test
-  void whatADeviceCanDoSoonIsRepeatedOrGoesByAnotherHead() {
+  void aTransientFailureIsRetriedOrRedirectedToAnotherHead() {
     var flapping =
         new ForwardingDevice(disk) {
           @Override
@@ -74,9 +73,7 @@ class NotReadyTest {
     return Initiator.outcome(new Initiator(target, 1).run(cdb));
   }
 
-  /**
-   * The byte offset of block 2^55 overflows 64 bits, and would wrap around to 0.
-   */
+  /** The byte offset of block 2^55 overflows 64 bits, and would wrap around to 0. */
   @ParameterizedTest
   @CsvSource({
     "88 00 0080000000000000 00000001 00 00, 5/2100",
@@ -84,7 +81,7 @@ class NotReadyTest {
     "28 00 00000801 00 0000 00, 5/2100",
     "93 01 0000000000000000 00000000 00 00, GOOD"
   })
-  void whatCameMeanwhileHasToLieInsideTheDeviceThatIsBack(String cdb, String outcome) {
+  void aCommandReceivedDuringAnOutageIsRangeCheckedAfterwards(String cdb, String outcome) {
     disk.away = IoFailure.GONE;
     ScsiCommand command = initiator.take(cdb);
     disk.away = null;

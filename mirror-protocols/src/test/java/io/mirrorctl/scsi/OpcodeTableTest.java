@@ -13,9 +13,7 @@ class OpcodeTableTest {
   private final ScsiTarget target = Initiator.targetOf(new MemoryDisk(1 << 20), 512);
   private final Initiator initiator = new Initiator(target, 1);
 
-  /**
-   * The length of a CDB is determined by the opcode's group, which is its upper three bits.
-   */
+  /** The length of a CDB is determined by the opcode's group, which is its upper three bits. */
   @Test
   void eachCommandHasTheLengthOfItsGroup() {
     int[] lengths = {6, 10, 10, 0, 16, 12};
@@ -36,17 +34,17 @@ class OpcodeTableTest {
     "7f 00, 5/2000",
     "ff ff, 5/2000"
   })
-  void whatMeansNothingIsRefused(String cdb, String outcome) {
+  void anInvalidCdbIsRefused(String cdb, String outcome) {
     assertThat(initiator.details(cdb)).isEqualTo(outcome);
   }
 
   @Test
-  void bytesBehindTheCommandAreNotLookedAt() {
+  void bytesAfterTheCdbAreIgnored() {
     assertThat(initiator.outcome("28 00 00000000 00 0001 00 ffffffffffff")).isEqualTo("GOOD");
   }
 
   @Test
-  void reportsEachCommandAsItIsTaken() {
+  void reportsEachCommandAsItIsAccepted() {
     ByteBuffer all = report("a3 0c 00 00 0000 0000ffff 00 00");
 
     assertThat(all.getInt()).isEqualTo(all.remaining()).isPositive();
@@ -80,7 +78,7 @@ class OpcodeTableTest {
   }
 
   @Test
-  void saysWhatItDoesNotHave() {
+  void reportsUnsupportedCommands() {
     assertThat(report("a3 0c 01 7e 0000 0000ffff 00 00").getInt()).isEqualTo(0x0001_0000);
     assertThat(report("a3 0c 02 9e 001f 0000ffff 00 00").getInt()).isEqualTo(0x0001_0000);
     assertThat(report("a3 0c 03 9e 0010 0000ffff 00 00").getInt()).isEqualTo(0x0003_0010);
@@ -88,7 +86,7 @@ class OpcodeTableTest {
   }
 
   @Test
-  void withoutAUnitOnlyIdentityIsTold() {
+  void withoutAUnitOnlyIdentityIsReported() {
     Nexus nexus = initiator.nexus();
     long other = 5L << 48;
 
@@ -108,7 +106,7 @@ class OpcodeTableTest {
         300,
         new LogicalUnit(
             new MemoryDisk(4096), Initiator.shape(512), Initiator.newState(), Env.system()));
-    initiator.hearOut(target);
+    initiator.drainAttentions(target);
 
     assertThat(Initiator.bytes(initiator.run("a0 00 00 000000 00000040 00 00")))
         .containsExactly(

@@ -15,9 +15,7 @@ class ProvisioningCommandsTest {
   private final MemoryDisk disk = new MemoryDisk(BLOCKS * 512);
   private final Initiator initiator = new Initiator(Initiator.targetOf(disk, 512), 1);
 
-  /**
-   * Builds a parameter list from pairs of first block and block count.
-   */
+  /** Builds a parameter list from pairs of first block and block count. */
   private static byte[] list(long... ranges) {
     ByteBuffer list = ByteBuffer.allocate(8 + ranges.length * 8);
     list.putShort((short) (list.limit() - 2)).putShort((short) (list.limit() - 8)).putInt(0);
@@ -39,9 +37,7 @@ class ProvisioningCommandsTest {
     disk.takeCalls();
   }
 
-  /**
-   * Returns the provisioning status as runs of blocks, such as {@code 0+5 mapped}.
-   */
+  /** Returns the provisioning status as runs of blocks, such as {@code 0+5 mapped}. */
   private List<String> status(Initiator who, long first, int allocation) {
     ByteBuffer data =
         ByteBuffer.wrap(
@@ -56,7 +52,7 @@ class ProvisioningCommandsTest {
   }
 
   @Test
-  void blocksAreGivenBackAndReadAsZeroes() {
+  void unmappedBlocksReadAsZeroes() {
     write(0, 64);
     assertThat(unmap(list(3, 4, 60, 100, 5, 1))).isEqualTo("GOOD");
     assertThat(disk.takeCalls())
@@ -66,7 +62,7 @@ class ProvisioningCommandsTest {
   }
 
   @Test
-  void nothingToGiveBackIsGood() {
+  void anEmptyUnmapSucceeds() {
     assertThat(unmap(list())).isEqualTo("GOOD");
     assertThat(unmap(list(BLOCKS, 0, 0, 0))).isEqualTo("GOOD");
     assertThat(outcome(initiator.run("42 00 00000000 00 0000 00"))).isEqualTo("GOOD");
@@ -87,7 +83,7 @@ class ProvisioningCommandsTest {
   }
 
   @Test
-  void theStatusBeginsWhereItIsAskedAndFillsTheRoomThereIs() {
+  void theStatusStartsAtTheRequestedBlockAndFillsTheAllocationLength() {
     write(10, 10);
     write(30, 10);
     assertThat(status(initiator, 15, 24)).containsExactly("15+5 mapped");
@@ -105,15 +101,13 @@ class ProvisioningCommandsTest {
   }
 
   @Test
-  void aThickUnitGivesNothingBack() {
+  void aThickUnitDeallocatesNothing() {
     Initiator thick = new Initiator(Initiator.targetOf(disk, Initiator.thick(512)), 1);
     assertThat(status(thick, 5, 1000)).containsExactly("5+2043 mapped");
     assertThat(outcome(thick.run("42 00 00000000 00 0018 00", list(0, 5)))).isEqualTo("5/2000");
   }
 
-  /**
-   * The response must have room for as many descriptors as the blocks require.
-   */
+  /** The response must have room for as many descriptors as the blocks require. */
   @Test
   void moreBlocksThanADescriptorHoldsTakeSeveral() {
     var runs = new BlockRuns(1, 512, 100);

@@ -43,7 +43,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Tests a unit with two heads, where the first head executes the commands that the second head receives.
+ * Tests a unit with two heads, where the first head executes the commands that the second head
+ * receives.
  */
 class ProxiedCommandsTest {
   private static final int BLOCK = 512;
@@ -55,14 +56,10 @@ class ProxiedCommandsTest {
 
   private final MemoryDisk disk = new MemoryDisk(4 << 20);
 
-  /**
-   * The second head's disk, which is unused because that head cannot reach the real disk.
-   */
+  /** The second head's disk, which is unused because that head cannot reach the real disk. */
   private final MemoryDisk nothing = new MemoryDisk(4 << 20);
 
-  /**
-   * The state that both heads share, as in a cluster.
-   */
+  /** The state that both heads share, as in a cluster. */
   private final LunState state = Initiator.newState();
 
   private TestHead first;
@@ -105,7 +102,7 @@ class ProxiedCommandsTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public MasterPath proxy() {
+          public MasterForwardingPath proxy() {
             return proxy;
           }
         };
@@ -139,9 +136,7 @@ class ProxiedCommandsTest {
     }
   }
 
-  /**
-   * A head with 2 GiB of memory accepts 2048 sessions.
-   */
+  /** A head with 2 GiB of memory accepts 2048 sessions. */
   @Test
   void theLinkStaysUpForManySessions() {
     List<Initiator> all =
@@ -179,7 +174,7 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void theMasterCopiesAndTellsHowFarItHasCome() {
+  void theMasterCopiesAndReportsItsProgress() {
     assertThat(Initiator.outcome(atMaster.run(WRITE_ONE, filled(BLOCK, 6)))).isEqualTo("GOOD");
     byte[] list = ExtendedCopyTest.list(3, new long[] {1}, ExtendedCopyTest.segment(0, 0, 1, 5, 9));
 
@@ -215,7 +210,7 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void whatAnInitiatorHasToHearItHearsOnce() throws Exception {
+  void aUnitAttentionIsReportedOnce() throws Exception {
     atMaster.nexus().reset(0).orElseThrow().await();
 
     assertThat(behind.outcome(READ_ONE)).isEqualTo("6/2903");
@@ -278,9 +273,7 @@ class ProxiedCommandsTest {
     return begin(() -> command.execute(buffer, by));
   }
 
-  /**
-   * A caller that is notified when an asynchronous command ends.
-   */
+  /** A caller that is notified when an asynchronous command ends. */
   private record Started(ScsiCommand.Caller by, CompletableFuture<@Nullable ScsiResult> end)
       implements ScsiCommand.Caller {
     Started(ScsiCommand.Caller by) {
@@ -318,7 +311,7 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void commandsThatBeginTogetherEndAsTheOthersDo() {
+  void batchedCommandsEndLikeOtherCommands() {
     Batch batch = Batch.withoutFiles();
     var ends = new ArrayList<Started>();
     for (int block = 0; block < 100; block++) {
@@ -341,7 +334,7 @@ class ProxiedCommandsTest {
 
   @Tag("slow")
   @Test
-  void whatBeganTogetherEndsWhenTheLinkBreaks() {
+  void batchedCommandsEndWhenTheLinkBreaks() {
     wire.hold();
     Batch batch = Batch.withoutFiles();
     var hasty = new Hasty(Duration.ofSeconds(3));
@@ -355,7 +348,7 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void aWriteThatTheLinkHeldUpDoesNotComeBehindANewerOne() {
+  void aWriteDelayedByTheLinkDoesNotOverwriteANewerWrite() {
     var hasty = new Hasty(Duration.ofMillis(700));
     wire.hold();
     CompletableFuture<@Nullable ScsiResult> old = begin(WRITE_ONE, filled(BLOCK, 1), hasty);
@@ -370,10 +363,11 @@ class ProxiedCommandsTest {
   }
 
   /**
-   * The initiator is still connected, but may have abandoned the write and sent newer data through the master.
+   * The initiator is still connected, but may have abandoned the write and sent newer data through
+   * the master.
    */
   @Test
-  void aWriteThatHasWaitedForItsPlaceForTooLongDoesNotBegin() {
+  void aWriteThatHasWaitedTooLongDoesNotStart() {
     int places = 128;
     var waited = new AtomicBoolean();
     var asked = new AtomicBoolean();
@@ -420,7 +414,7 @@ class ProxiedCommandsTest {
 
   @Tag("slow")
   @Test
-  void aBrokenLinkIsTriedAgainExceptForWhatMustNotBeRepeated() {
+  void onlyRetryableCommandsAreRetriedAfterALinkFailure() {
     wire.hold(); // The outcome of the following commands is unknown.
     var write = begin(WRITE_ONE, filled(BLOCK, 1), new Hasty(Duration.ofSeconds(3)));
     var compare =
@@ -438,10 +432,10 @@ class ProxiedCommandsTest {
   }
 
   @Test
-  void allHearOfAnotherSizeThatOnlyTheMasterSees() {
+  void aSizeChangeAtTheMasterIsReportedToAllInitiators() {
     disk.hidden = 1 << 20;
     var other = new Initiator(slave, 3);
-    behind.hearOut(slave);
+    behind.drainAttentions(slave);
     assertThat(lastBlock(behind)).isEqualTo((3 << 20) / BLOCK - 1);
 
     disk.hidden = 0;
@@ -458,10 +452,11 @@ class ProxiedCommandsTest {
   }
 
   /**
-   * After the change of the master, the second head may use the medium, and the first head must not.
+   * After the change of the master, the second head may use the medium, and the first head must
+   * not.
    */
   @Test
-  void aLongCommandDoesNotGoOnAtAMasterThatIsNoneAnyMore() {
+  void aLongCommandDoesNotContinueAtAFormerMaster() {
     byte[] secondIsMaster = {0, 0, 0, 0, 0, 0, 0, 2};
     var changes = new ArrayList<CompletableFuture<ScsiResult>>();
     var changing =
@@ -495,7 +490,8 @@ class ProxiedCommandsTest {
   }
 
   /**
-   * Another head is about to become the master, so initiators that have only this path must not fail.
+   * Another head is about to become the master, so initiators that have only this path must not
+   * fail.
    */
   @Test
   void aMasterThatHasJustLostTheArrayIsBusy() {

@@ -14,7 +14,7 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
 import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -29,15 +29,14 @@ import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 
 class RegistrationRequestTest {
-  /**
-   * The nexuses. The last is the first initiator connected through another port.
-   */
+  /** The nexuses. The last is the first initiator connected through another port. */
   private static final List<NexusSession> NEXUSES = List.of(ALICE, BOB, CAROL, atPort(2, ALICE));
 
   private static final int COMMANDS = 60;
 
   /**
-   * The number of tries, which is enough to reach each row of the standard's tables; see {@link #everyOutcomeIsDrawn}.
+   * The number of tries, which is enough to reach each row of the standard's tables; see {@link
+   * #everyOutcomeIsDrawn}.
    */
   private static final int TRIES = 400;
 
@@ -48,7 +47,7 @@ class RegistrationRequestTest {
   }
 
   @Test
-  void randomCommandsEndAsByTheTablesOfTheStandard() {
+  void randomCommandsFollowTheTablesOfTheStandard() {
     RandomValues.times(TRIES, draw -> compare(draw, new ArrayList<>()));
   }
 
@@ -86,7 +85,7 @@ class RegistrationRequestTest {
       String outcome = "GOOD";
       try {
         record = old.with(request.apply(old.reservations())).next(by(action.cause(), asker));
-      } catch (Refusal e) {
+      } catch (ScsiStatusException e) {
         outcome = outcome(e);
       }
       assertThat(outcome).as(story::toString).isEqualTo(expected);
@@ -124,10 +123,10 @@ class RegistrationRequestTest {
       assertThat(reservations.keys().get(nexus.registrant()))
           .as(story::toString)
           .isEqualTo(model.keys.get(one));
-      assertThat(CommandAdmission.conflicts(record, Access.READ, nexus))
+      assertThat(CommandAdmission.conflicts(record, CommandAccessType.READ, nexus))
           .as(() -> "%s reads after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayRead(one));
-      assertThat(CommandAdmission.conflicts(record, Access.WRITE, nexus))
+      assertThat(CommandAdmission.conflicts(record, CommandAccessType.WRITE, nexus))
           .as(() -> "%s writes after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayWrite(one));
     }
@@ -145,14 +144,14 @@ class RegistrationRequestTest {
     }
   }
 
-  private static String outcome(Refusal e) {
+  private static String outcome(ScsiStatusException e) {
     return e instanceof CheckCondition wrong
         ? "%x/%04x".formatted(wrong.sense().key(), wrong.sense().code())
         : e.status().name();
   }
 
   @Test
-  void whoIsOneTooManyIsRefused() {
+  void aRegistrationBeyondTheLimitIsRefused() {
     Reservations now = Reservations.NONE;
     List<NexusSession> many =
         IntStream.rangeClosed(0, Reservations.MAX_REGISTRATIONS)
@@ -164,7 +163,7 @@ class RegistrationRequestTest {
       try {
         now = register(one, 1).apply(now);
         registered++;
-      } catch (Refusal e) {
+      } catch (ScsiStatusException e) {
         outcome = outcome(e);
       }
     }
@@ -173,7 +172,7 @@ class RegistrationRequestTest {
   }
 
   @Test
-  void theHostThatHasMostRegistrationsIsNamedWhenAnotherIsRefused() throws Refusal {
+  void theHostThatHasMostRegistrationsIsNamedWhenAnotherIsRefused() throws ScsiStatusException {
     Reservations now = register(ALICE, 1).apply(Reservations.NONE);
     for (int isid = 1; isid < Reservations.MAX_REGISTRATIONS; isid++) {
       now = register(session("forgetful", isid, isid), 1).apply(now);

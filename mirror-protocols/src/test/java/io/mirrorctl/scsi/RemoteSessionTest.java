@@ -26,7 +26,8 @@ class RemoteSessionTest {
   }
 
   /**
-   * Returns whether the unit knows the command's nexus. A reset aborts the commands of all known nexuses.
+   * Returns whether the unit knows the command's nexus. A reset aborts the commands of all known
+   * nexuses.
    */
   private boolean isKnown(ScsiCommand taken) throws Exception {
     other.nexus().reset(0).orElseThrow().await();
@@ -35,7 +36,7 @@ class RemoteSessionTest {
 
   /** The link breaks while a command waits for its thread. */
   @Test
-  void aCommandThatIsTakenBehindTheEndLeavesNothingAtTheUnit() throws Exception {
+  void aCommandAcceptedAfterCloseLeavesNoStateAtTheUnit() throws Exception {
     RemoteSession guest = welcome(target);
     assertThat(isKnown(guest.take(unit, READY, 0))).isTrue();
 
@@ -44,9 +45,7 @@ class RemoteSessionTest {
     assertThat(isKnown(guest.take(unit, READY, 0))).isFalse();
   }
 
-  /**
-   * A head splits an initiator's long command into pieces before it forwards them.
-   */
+  /** A head splits an initiator's long command into pieces before it forwards them. */
   @Test
   void aLongCommandIsRefused() {
     ScsiTarget large = Initiator.targetOf(new MemoryDisk(17 << 20), 512);

@@ -17,12 +17,12 @@ class RemovableMediumCommandsTest {
   private final MemoryDisk disk = new MemoryDisk(1 << 20);
   private final ScsiTarget target =
       Initiator.targetOf(
-          disk, new UnitProperties(new UUID(1, 2), "data", 512, 4096, true, true, false));
+          disk, new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, true, true, false));
   private final Initiator alice = new Initiator(target, 1);
   private final Initiator bob = new Initiator(target, 2);
 
   @Test
-  void withoutAMediumNothingOfItCanBeHad() {
+  void anEjectedMediumIsInaccessible() {
     assertThat(outcome(alice.run(EJECT))).isEqualTo("GOOD");
     assertThat(outcome(alice.run(EJECT))).isEqualTo("GOOD");
     for (String cdb :
@@ -44,7 +44,7 @@ class RemovableMediumCommandsTest {
   }
 
   @Test
-  void theMediumStaysAsLongAsAnybodyPreventsItsRemoval() throws Exception {
+  void theMediumStaysWhileAnyInitiatorPreventsItsRemoval() throws Exception {
     alice.run(PREVENT);
     bob.run(PREVENT);
     assertThat(outcome(alice.run(EJECT))).isEqualTo("5/5302");
@@ -55,7 +55,7 @@ class RemovableMediumCommandsTest {
     alice.run(PREVENT);
     assertThat(outcome(alice.run(LOAD))).isEqualTo("5/5302");
     alice.nexus().reset(0).orElseThrow().await();
-    alice.hearOut(target);
+    alice.drainAttentions(target);
     assertThat(outcome(alice.run(LOAD))).isEqualTo("GOOD");
   }
 
@@ -71,16 +71,14 @@ class RemovableMediumCommandsTest {
     assertThat(outcome(alice.run(READY))).isEqualTo("GOOD");
   }
 
-  /**
-   * An old eject command that is resent on another path could arrive after the next load.
-   */
+  /** An old eject command that is resent on another path could arrive after the next load. */
   @Test
-  void anEjectionTakesEffectOnlyWhileItsInitiatorCountsOnIt() {
+  void anEjectionTakesEffectOnlyWhileItsInitiatorIsWaiting() {
     assertThat(alice.take(EJECT).modifies()).isTrue();
   }
 
   @Test
-  void whoMayNotWriteMayNotEject() {
+  void anInitiatorThatMayNotWriteMayNotEject() {
     alice.run("5f 00 00 0000 00000018 00", key(0, 7));
     alice.run("5f 01 01 0000 00000018 00", key(7, 0));
     assertThat(outcome(bob.run(EJECT))).isEqualTo("RESERVATION_CONFLICT");

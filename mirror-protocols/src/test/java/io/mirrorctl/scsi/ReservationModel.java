@@ -7,7 +7,8 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 
 /**
- * A reference model of persistent reservations, in which nexuses are numbers. The model follows the tables of SPC-4 line by line, and uses no production code.
+ * A reference model of persistent reservations, in which nexuses are numbers. The model follows the
+ * tables of SPC-4 line by line, and uses no production code.
  */
 final class ReservationModel {
   private static final int REGISTER = 0;
@@ -21,26 +22,22 @@ final class ReservationModel {
 
   final Map<Integer, Long> keys = new TreeMap<>();
 
-  /**
-   * The pending unit attentions of each nexus.
-   */
+  /** The pending unit attentions of each nexus. */
   final Map<Integer, List<String>> attentions = new TreeMap<>();
 
-  /**
-   * The reservation type, or 0 if there is no reservation.
-   */
+  /** The reservation type, or 0 if there is no reservation. */
   int type;
 
-  /**
-   * The holder of a reservation of types 1 to 6.
-   */
+  /** The holder of a reservation of types 1 to 6. */
   int holder;
 
   int generation;
 
   /**
    * Executes a command and returns its outcome.
-   * @param others the other nexuses of the same initiator that the command also registers (ALL_TG_PT)
+   *
+   * @param others the other nexuses of the same initiator that the command also registers
+   *     (ALL_TG_PT)
    */
   String ask(int who, List<Integer> others, int action, int wantedType, long key, long actionKey) {
     boolean registered = keys.containsKey(who);

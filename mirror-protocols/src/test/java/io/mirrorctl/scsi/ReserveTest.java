@@ -25,9 +25,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests PERSISTENT RESERVE, RESERVE(6) and RELEASE(6) as initiators use them.
- */
+/** Tests PERSISTENT RESERVE, RESERVE(6) and RELEASE(6) as initiators use them. */
 class ReserveTest {
   private static final String READY = "00 00000000 00";
   private static final String READ = "28 00 00000000 00 0001 00";
@@ -68,7 +66,7 @@ class ReserveTest {
   }
 
   @Test
-  void whoIsRegisteredAndWhoHoldsTheUnitIsTold() {
+  void registrantsAndTheHolderAreReported() {
     assertThat(in(0)).isEqualTo("0000000000000000");
     assertThat(out(alice, 0, 0, 0, 0xa)).isEqualTo("GOOD");
     assertThat(out(bob, 6, 0, 7, 0xb)).isEqualTo("GOOD");
@@ -122,8 +120,8 @@ class ReserveTest {
         };
     LunState state = Initiator.newState();
     target.map(0, new LogicalUnit(slow, Initiator.shape(512), state, Env.system()));
-    alice.hearOut(target);
-    bob.hearOut(target);
+    alice.drainAttentions(target);
+    bob.drainAttentions(target);
     out(alice, 0, 0, 0, 0xa);
     out(bob, 0, 0, 0, 0xb);
     FutureTask<String> write = begin(() -> write(alice));
@@ -145,12 +143,12 @@ class ReserveTest {
   }
 
   @Test
-  void whoLeavesFreesEachUnitWhateverFailsAtAnother() {
+  void aClosedSessionReleasesEveryUnitEvenIfOneFails() {
     var failing = new AtomicBoolean();
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public @Nullable MasterPath proxy() {
+          public @Nullable MasterForwardingPath proxy() {
             if (failing.get()) {
               throw new OutOfMemoryError("planted");
             }
@@ -162,8 +160,8 @@ class ReserveTest {
       var disk = new MemoryDisk(1 << 20);
       target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));
     }
-    alice.hearOut(target);
-    bob.hearOut(target);
+    alice.drainAttentions(target);
+    bob.drainAttentions(target);
     for (int lun : new int[] {1, 2}) {
       assertThat(outcome(alice.run(lun, RESERVE, new byte[0]))).isEqualTo("GOOD");
     }
@@ -185,7 +183,7 @@ class ReserveTest {
   }
 
   @Test
-  void preemptAndAbortEndsTheCommandsOfWhoIsPreempted() {
+  void preemptAndAbortEndsTheCommandsOfThePreemptedInitiator() {
     out(alice, 0, 0, 0, 0xa);
     out(bob, 0, 0, 0, 0xb);
     ScsiCommand waiting = alice.take(READ);
@@ -198,7 +196,7 @@ class ReserveTest {
   }
 
   @Test
-  void aRequestThatItsInitiatorHasGivenUpChangesNothing() {
+  void anAbandonedRequestChangesNothing() {
     var gone =
         new ScsiCommand.Caller() {
           @Override
@@ -231,7 +229,7 @@ class ReserveTest {
   }
 
   @Test
-  void whoUnregistersHearsNothingOfIt() {
+  void anUnregisteringInitiatorGetsNoUnitAttention() {
     out(alice, 0, 0, 0, 0xa);
     out(bob, 0, 0, 0, 0xb);
     out(alice, 1, 6, 0xa, 0);
@@ -242,7 +240,7 @@ class ReserveTest {
   }
 
   @Test
-  void aWrongParameterListRegistersNobody() {
+  void anInvalidParameterListRegistersNothing() {
     assertThat(out(alice, 0, 0, 0, 0xa, 0x08)).as("for others").isEqualTo("5/2600");
     assertThat(outcome(alice.run("5f 00 00 0000 00000017 00", new byte[23]))).isEqualTo("5/1a00");
     assertThat(outcome(alice.run("5f 00 00 0000 00000018 00", new byte[20]))).isEqualTo("5/1a00");
@@ -251,7 +249,7 @@ class ReserveTest {
   }
 
   @Test
-  void reserve6KeepsOthersFromAllButTheIdentity() {
+  void reserve6AllowsOtherInitiatorsOnlyIdentityCommands() {
     assertThat(outcome(alice.run(RESERVE))).isEqualTo("GOOD");
     assertThat(outcome(alice.run(RESERVE))).isEqualTo("GOOD");
     assertThat(outcome(bob.run(RESERVE))).isEqualTo("RESERVATION_CONFLICT");
@@ -281,7 +279,7 @@ class ReserveTest {
   }
 
   @Test
-  void aResetFreesReserve6AndIsToldToAll() throws Exception {
+  void aResetReleasesReserve6AndIsReportedToAll() throws Exception {
     alice.run(RESERVE);
     alice.nexus().reset(0).orElseThrow().await();
     assertThat(outcome(alice.run(READY))).isEqualTo("6/2903");

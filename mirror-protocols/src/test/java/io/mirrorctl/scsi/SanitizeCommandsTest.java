@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -122,9 +122,7 @@ class SanitizeCommandsTest {
     assertThat(details(initiator.run("48 1f 0000000000 0000 00"))).isEqualTo("GOOD");
   }
 
-  /**
-   * An executor that runs its tasks only when the test requests it.
-   */
+  /** An executor that runs its tasks only when the test requests it. */
   private static final class Later implements Executor {
     private final LinkedBlockingQueue<Runnable> work = new LinkedBlockingQueue<>();
     private final Ticker ticker;
@@ -149,7 +147,7 @@ class SanitizeCommandsTest {
   }
 
   @Test
-  void aWipeGoesOnWhoeverGivesUp() throws Exception {
+  void aWipeContinuesWhenItsCommandIsAbandoned() throws Exception {
     var later = new Later();
     Initiator initiator = initiator(later.env());
     assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("at once").isEqualTo("GOOD");
@@ -172,10 +170,11 @@ class SanitizeCommandsTest {
   }
 
   /**
-   * Losing the initiators' earlier writes is harmless. Blocks that were wiped since the last flush are wiped again.
+   * Losing the initiators' earlier writes is harmless. Blocks that were wiped since the last flush
+   * are wiped again.
    */
   @Test
-  void aLossOfWritesIsNoFailure() {
+  void lostWritesDoNotFailTheWipe() {
     Initiator initiator = initiator(Env.system());
     disk.failAfterwards(IoFailure.VOLATILE_LOSS);
     assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("GOOD");
@@ -183,11 +182,9 @@ class SanitizeCommandsTest {
         .containsExactly("zero 0+1048576", "flush", "zero 0+1048576", "flush");
   }
 
-  /**
-   * Aborting a waiting SANITIZE command ends the command, but not the wipe that it started.
-   */
+  /** Aborting a waiting SANITIZE command ends the command, but not the wipe that it started. */
   @Test
-  void whoWaitsCanBeAborted() throws Exception {
+  void aWaitingCommandCanBeAborted() throws Exception {
     var later = new Later();
     Initiator initiator = initiator(later.env());
     ScsiCommand command = initiator.take(BLOCK_ERASE);
@@ -203,7 +200,7 @@ class SanitizeCommandsTest {
   }
 
   @Test
-  void anotherLifeGoesOnWhereTheLastOneWas() throws Exception {
+  void aWipeResumesAfterARestart() throws Exception {
     Initiator before = initiator(new Later().env());
     assertThat(details(before.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
     LunRecord _ =
@@ -218,7 +215,7 @@ class SanitizeCommandsTest {
   }
 
   @Test
-  void aFailedWipeKeepsEverybodyOutUntilOneSucceeds() {
+  void aFailedWipeBlocksAccessUntilAWipeSucceeds() {
     Initiator initiator = initiator(Env.system());
     disk.fail(100, IoFailure.MEDIUM);
     assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("3/3103");
@@ -232,11 +229,9 @@ class SanitizeCommandsTest {
     assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
   }
 
-  /**
-   * The node may have stopped the array and may soon start it again.
-   */
+  /** The node may have stopped the array and may soon start it again. */
   @Test
-  void aDeviceThatIsAwayIsWipedWhenItIsBack() throws Exception {
+  void anUnavailableDeviceIsWipedWhenItReturns() throws Exception {
     var later = new Later();
     Initiator initiator = initiator(later.env());
     assertThat(details(initiator.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
@@ -251,10 +246,11 @@ class SanitizeCommandsTest {
   }
 
   /**
-   * The wiping head dies, the other head continues, and then the power fails. Both failures occur just after the progress has been recorded.
+   * The wiping head dies, the other head continues, and then the power fails. Both failures occur
+   * just after the progress has been recorded.
    */
   @Test
-  void whatTheRecordCountsAsWipedIsSoAfterADeathAndAPowerCut() throws Exception {
+  void recordedProgressIsDurableAfterAHeadDeathAndAPowerCut() throws Exception {
     int blocks = 32_768;
     var random = new Random(1);
     var time = new AtomicLong();
@@ -312,7 +308,8 @@ class SanitizeCommandsTest {
   }
 
   /**
-   * Real heads share the array as one disk. Here each head has its own disk, which shows which head writes.
+   * Real heads share the array as one disk. Here each head has its own disk, which shows which head
+   * writes.
    */
   @Test
   void ofTwoHeadsTheMasterWipes() throws Exception {
@@ -343,12 +340,10 @@ class SanitizeCommandsTest {
     return new Initiator(target, number, number);
   }
 
-  /**
-   * The record says that the wipe has finished, but the other head has not been notified.
-   */
+  /** The record says that the wipe has finished, but the other head has not been notified. */
   @Test
-  @Timeout(GiveUp.SECONDS)
-  void whoHearsOfTheEndCanWriteByTheOtherHead(@TempDir Path directory) throws Exception {
+  @Timeout(TestTimeout.SECONDS)
+  void theOtherHeadAcceptsWritesOnceCompletionIsReported(@TempDir Path directory) throws Exception {
     var sent = new CountDownLatch(1);
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var master = new RealHead(server, 1);
@@ -378,7 +373,7 @@ class SanitizeCommandsTest {
    * Writes that the previous master had started when it lost the unit must no longer take effect.
    */
   @Test
-  void whoIsNoMasterAnyMoreWipesNothing() throws Exception {
+  void aFormerMasterWipesNothing() throws Exception {
     var later = new Later();
     var heads = new TwoHeads(AccessState.NON_OPTIMIZED);
     var target = new ScsiTarget("iqn.2026-01.test:disks");

@@ -22,9 +22,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/**
- * Fuzzes the data that initiators send and that stores return.
- */
+/** Fuzzes the data that initiators send and that stores return. */
 class ScsiFuzzTest {
 
   @TestFactory
@@ -32,9 +30,7 @@ class ScsiFuzzTest {
     return FuzzTests.of(ScsiFuzzTest.class);
   }
 
-  /**
-   * Fuzzes an UNMAP parameter list. The first two bytes are the unit's number of blocks.
-   */
+  /** Fuzzes an UNMAP parameter list. The first two bytes are the unit's number of blocks. */
   static void unmapList(byte[] input) {
     if (input.length < 2) {
       return;
@@ -54,9 +50,7 @@ class ScsiFuzzTest {
     }
   }
 
-  /**
-   * Fuzzes a command. The input is a CDB, and two bytes that give the length of its data.
-   */
+  /** Fuzzes a command. The input is a CDB, and two bytes that give the length of its data. */
   static void command(byte[] input) {
     if (input.length > 2) {
       int at = input.length - 2;
@@ -65,9 +59,7 @@ class ScsiFuzzTest {
     }
   }
 
-  /**
-   * Fuzzes an EXTENDED COPY parameter list on a target whose only unit has 2048 blocks.
-   */
+  /** Fuzzes an EXTENDED COPY parameter list on a target whose only unit has 2048 blocks. */
   static void extendedCopy(byte[] input) {
     var disk = new MemoryDisk(1 << 20);
     var initiator = new Initiator(Initiator.targetOf(disk, 512), 1);
@@ -80,7 +72,8 @@ class ScsiFuzzTest {
   }
 
   /**
-   * Fuzzes MODE SELECT. The first byte says whether the list has the long header and is to be saved.
+   * Fuzzes MODE SELECT. The first byte says whether the list has the long header and is to be
+   * saved.
    */
   static void modeSelect(byte[] input) {
     if (input.length < 2 || input.length > 256) {
@@ -104,7 +97,8 @@ class ScsiFuzzTest {
   }
 
   /**
-   * Fuzzes SET TARGET PORT GROUPS lists from initiators at two heads. The first byte selects the head.
+   * Fuzzes SET TARGET PORT GROUPS lists from initiators at two heads. The first byte selects the
+   * head.
    */
   static void setTargetPortGroups(byte[] input) {
     if (input.length < 2 || input.length > 2000) {
@@ -125,14 +119,15 @@ class ScsiFuzzTest {
   }
 
   /**
-   * Fuzzes PERSISTENT RESERVE OUT from two nexuses. Each command has a nexus, an action, a type and a parameter list.
+   * Fuzzes PERSISTENT RESERVE OUT from two nexuses. Each command has a nexus, an action, a type and
+   * a parameter list.
    */
   static void persistentReserveOut(byte[] input) throws IOException {
     var unit = Initiator.targetOf(new MemoryDisk(1 << 20), 512);
     List<Initiator> initiators = List.of(new Initiator(unit, 1), new Initiator(unit, 2));
     for (int at = 0; at + 27 <= input.length && at < 27 * 100; at += 27) {
       Initiator one = initiators.get(input[at] & 1);
-      one.hearOut(unit);
+      one.drainAttentions(unit);
       String cdb = "5f %02x %02x 0000 00000018 00".formatted(input[at + 1] & 0x1f, input[at + 2]);
       String outcome = Initiator.outcome(one.run(cdb, Arrays.copyOfRange(input, at + 3, at + 27)));
       assertThat(outcome).matches("GOOD|RESERVATION_CONFLICT|5/(2400|26..)( in .*)?");

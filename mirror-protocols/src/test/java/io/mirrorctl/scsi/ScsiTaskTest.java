@@ -4,7 +4,7 @@ import static io.mirrorctl.scsi.state.LunRecord.Cause.MODES;
 import static java.util.Objects.requireNonNull;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.IoFailure;
@@ -30,10 +30,8 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/**
- * Tests the path of a command through its task set, the record of its unit, and the device.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests the path of a command through its task set, the record of its unit, and the device. */
+@Timeout(TestTimeout.SECONDS)
 class ScsiTaskTest {
   private static final String READ = "28 00 00000004 00 0002 00";
   private static final String WRITE = "2a 00 00000004 00 0002 00";
@@ -63,9 +61,7 @@ class ScsiTaskTest {
       told.add(Optional.ofNullable(result));
     }
 
-    /**
-     * Returns the result of the only command.
-     */
+    /** Returns the result of the only command. */
     ScsiResult result() {
       assertThat(told).hasSize(1);
       return told.get(0).orElseThrow();
@@ -88,9 +84,7 @@ class ScsiTaskTest {
     disk.starts = true;
   }
 
-  /**
-   * Starts a task that must block, and returns once it is blocked.
-   */
+  /** Starts a task that must block, and returns once it is blocked. */
   private static <T> FutureTask<T> waiting(Callable<T> what) {
     var task = new FutureTask<>(what);
     Thread thread = Thread.ofPlatform().daemon().start(task);
@@ -131,7 +125,7 @@ class ScsiTaskTest {
         "2f 00 00000004 00 0001 00",
         "00 00000000 00"
       })
-  void whatMayTakeLongOrIsRefusedNeedsAThread(String cdb) {
+  void slowOrRefusedCommandsNeedAThread(String cdb) {
     ScsiCommand command = initiator.take(cdb);
 
     assertThat(command.start(batch, null, caller)).isFalse();
@@ -140,7 +134,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void aChangeOfTheRecordWaitsForWhatIsAtTheDevice() throws Exception {
+  void aRecordChangeWaitsForCommandsInFlight() throws Exception {
     assertThat(initiator.take(WRITE).start(batch, data, caller)).isTrue();
     batch.submit();
 
@@ -162,7 +156,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void changesNothingWhenTheInitiatorDoesNotCountOnItAnyMore() {
+  void anAbandonedCommandChangesNothing() {
     caller.counts = false;
     ScsiCommand command = initiator.take(WRITE);
     assertThat(command.start(batch, data, caller)).isTrue();
@@ -190,7 +184,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void otherErrorsOfTheDeviceAreToldAtOnce() {
+  void otherDeviceErrorsAreReportedImmediately() {
     disk.fail(5, IoFailure.NO_SPACE);
     assertThat(initiator.take(WRITE).start(batch, data, caller)).isTrue();
     batch.submit();
@@ -200,10 +194,11 @@ class ScsiTaskTest {
   }
 
   /**
-   * {@link AlignedBuffers} reports a lack of memory when too many commands need buffers concurrently.
+   * {@link AlignedBuffers} reports a lack of memory when too many commands need buffers
+   * concurrently.
    */
   @Test
-  void withoutMemoryACommandIsToComeAgain() {
+  void withoutMemoryACommandMustBeRetried() {
     disk.starts = false;
     disk.failWithoutMemory(1);
     assertThat(initiator.outcome(READ)).isEqualTo("BUSY");
@@ -211,7 +206,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void whatIsAbortedBeforeItBeginsNeverDoes() throws Exception {
+  void aCommandAbortedBeforeItStartsNeverStarts() throws Exception {
     ScsiCommand command = initiator.take(WRITE);
 
     assertThat(command.abort()).isTrue();
@@ -222,7 +217,8 @@ class ScsiTaskTest {
   }
 
   /**
-   * The command keeps moving from a thread back to its transport, which may or may not execute it again.
+   * The command keeps moving from a thread back to its transport, which may or may not execute it
+   * again.
    */
   @Test
   void anAbortFindsACommandThatIsBeingHandedOn() throws Exception {
@@ -252,7 +248,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void anAbortWaitsForTheDeviceAndTakesTheAnswerAway() throws Exception {
+  void anAbortWaitsForTheDeviceAndSuppressesTheResponse() throws Exception {
     long idle = AlignedBuffers.shared().idleBytes();
     ScsiCommand command = initiator.take(READ);
     assertThat(command.start(batch, null, caller)).isTrue();
@@ -269,7 +265,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void aTaskSetIsThatOfOneNexus() throws Exception {
+  void aTaskSetBelongsToOneNexus() throws Exception {
     ScsiCommand waitsForData = initiator.take(WRITE);
     var others = new Caller();
     assertThat(initiator.take(READ).start(batch, null, caller)).isTrue();
@@ -307,7 +303,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void aResetByAnotherHeadEndsWhatHasNotBegunHere() throws Exception {
+  void aResetByAnotherHeadEndsUnstartedCommands() throws Exception {
     var there = new ScsiTarget(target.name(), 7);
     there.map(0, new LogicalUnit(disk, Initiator.shape(512), state, Env.system()));
     var resetting = new Initiator(there, 3);
@@ -331,7 +327,7 @@ class ScsiTaskTest {
   }
 
   @Test
-  void anAttentionThatNobodyHearsIsForTheNextCommand() throws Exception {
+  void anUndeliveredAttentionGoesToTheNextCommand() throws Exception {
     ((TaskRunner) initiator.take(READ)).task().unitNexus().attentions().add(UnitAttentions.RESET);
 
     ScsiCommand write = initiator.take(WRITE);

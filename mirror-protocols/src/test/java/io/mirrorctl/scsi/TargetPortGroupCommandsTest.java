@@ -23,9 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/**
- * Tests a unit that initiators reach through two heads, as seen from one of the heads.
- */
+/** Tests a unit that initiators reach through two heads, as seen from one of the heads. */
 class TargetPortGroupCommandsTest {
   private static final String READY = "00 00000000 00";
   private static final String REPORT = "a3 0a 00000000 000000ff 00 00";
@@ -38,9 +36,7 @@ class TargetPortGroupCommandsTest {
   private Initiator first;
   private Initiator second;
 
-  /**
-   * Connects an initiator to each head.
-   */
+  /** Connects an initiator to each head. */
   private void connect(AccessState behind) {
     heads = new TwoHeads(behind);
     target = Initiator.targetOf(disk, heads, env());
@@ -70,21 +66,21 @@ class TargetPortGroupCommandsTest {
   }
 
   @Test
-  void eachCommandIsTakenInTheStatesOfItsLine() {
+  void eachCommandIsAcceptedInTheStatesOfItsTableRow() {
     for (Opcode row : OpcodeTable.ALL) {
       String command = "%02x".formatted(row.code());
       String name = row.hasAction() ? "%s/%x".formatted(command, row.action()) : command;
       for (AccessState state : AccessState.values()) {
         assertThat(row.isAcceptedIn(state))
             .as("%s in state %s", row, state)
-            .isEqualTo(GroupsModel.takes(state.code(), name));
+            .isEqualTo(PortGroupsModel.takes(state.code(), name));
       }
     }
   }
 
   @ParameterizedTest
   @EnumSource(names = {"OPTIMIZED", "NON_OPTIMIZED", "STANDBY", "UNAVAILABLE"})
-  void randomHeadsAndCommandsGoAsByTheTablesOfTheStandard(AccessState behind) {
+  void randomHeadsAndCommandsFollowTheTablesOfTheStandard(AccessState behind) {
     List<String> seen = new ArrayList<>();
     RandomValues.times(60, draw -> compare(draw, behind, seen));
     assertThat(seen)
@@ -95,7 +91,7 @@ class TargetPortGroupCommandsTest {
 
   private void compare(RandomValues draw, AccessState behind, List<String> seen) {
     connect(behind);
-    var model = new GroupsModel(behind.code());
+    var model = new PortGroupsModel(behind.code());
     var story = new StringBuilder();
     for (int i = 0; i < 60; i++) {
       int head = draw.between(1, 2);
@@ -143,12 +139,17 @@ class TargetPortGroupCommandsTest {
     return HexFormat.of().formatHex(bytes(by.run(cdb)));
   }
 
-  private void hearOut(Initiator one, int head, GroupsModel model, StringBuilder story) {
+  private void hearOut(Initiator one, int head, PortGroupsModel model, StringBuilder story) {
     while (compare(one, head, REPORT, "a3/a", model, story).startsWith("6/")) {}
   }
 
   private String compare(
-      Initiator one, int head, String cdb, String name, GroupsModel model, StringBuilder story) {
+      Initiator one,
+      int head,
+      String cdb,
+      String name,
+      PortGroupsModel model,
+      StringBuilder story) {
     story.append("%d sends %s%n".formatted(head, name));
     String outcome = one.outcome(cdb);
     if (outcome.equals("BUSY")) { // The state has just begun to change.
@@ -182,7 +183,7 @@ class TargetPortGroupCommandsTest {
   }
 
   @Test
-  void aStateGoesBeforeAReservation() {
+  void theAccessStateTakesPrecedenceOverAReservation() {
     connect(STANDBY);
     assertThat(first.outcome("16 00000000 00")).isEqualTo("GOOD");
     // The reservation conflict is reported on the other path.
@@ -191,7 +192,7 @@ class TargetPortGroupCommandsTest {
   }
 
   @Test
-  void requestSenseTellsTheStateOfItsPath() {
+  void requestSenseReportsTheStateOfItsPath() {
     connect(UNAVAILABLE);
     byte[] sense = bytes(second.run("03 00 0000 ff 00"));
     assertThat(sense[2]).isEqualTo((byte) 2);
@@ -200,39 +201,38 @@ class TargetPortGroupCommandsTest {
   }
 
   /**
-   * Otherwise, two hosts that each reach a different head would move the unit back and forth forever.
+   * Otherwise, two hosts that each reach a different head would move the unit back and forth
+   * forever.
    */
   @Test
   void aMasterThatAnInitiatorHasChosenStaysForAWhile() {
     connect(STANDBY);
     assertThat(set(second, 2, 0)).isEqualTo("GOOD");
-    first.hearOut(target);
+    first.drainAttentions(target);
     assertThat(first.outcome(READY)).isEqualTo("2/040b");
     assertThat(set(first, 1, 0)).isEqualTo("BUSY");
     assertThat(set(first, 2, 0)).as("what is so already").isEqualTo("GOOD");
     assertThat(set(second, 1, 0)).as("its own choice").isEqualTo("GOOD");
     assertThat(set(second, 2, 0)).isEqualTo("GOOD");
     pass(Duration.ofSeconds(30));
-    first.hearOut(target);
+    first.drainAttentions(target);
     assertThat(set(first, 1, 0)).isEqualTo("GOOD");
     assertThat(first.outcome(READY)).isEqualTo("GOOD");
   }
 
-  /**
-   * A waiting host would needlessly hold back all its requests for the disk.
-   */
+  /** A waiting host would needlessly hold back all its requests for the disk. */
   @Test
-  void aHostWhosePathServesAlreadyDoesNotWaitForAnothersChoice() {
+  void aHostWithAnActivePathDoesNotWaitForAnotherHostsChoice() {
     connect(NON_OPTIMIZED);
     assertThat(set(second, 2, 0)).isEqualTo("GOOD");
-    first.hearOut(target);
+    first.drainAttentions(target);
     assertThat(set(first, 1, 0)).isEqualTo("GOOD");
     assertThat(set(first, 2, 0)).as("nothing has moved").isEqualTo("GOOD");
     assertThat(first.outcome(READY)).isEqualTo("GOOD");
   }
 
   @Test
-  void whoeverIsNotRegisteredChoosesNoMasterOfAReservedUnit() {
+  void anUnregisteredInitiatorCannotChooseTheMasterOfAReservedUnit() {
     connect(STANDBY);
     byte[] register = new byte[24];
     register[15] = 5;
@@ -303,7 +303,7 @@ class TargetPortGroupCommandsTest {
    * Initiators query TPGS only once, so the unit must report it before the second head has joined.
    */
   @Test
-  void aHeadThatComesLaterIsTold() {
+  void aHeadThatJoinsLaterIsReported() {
     connect(STANDBY);
     var alone = new PortGroup(1, AccessState.OPTIMIZED, true, List.of(1));
     heads.only(alone);

@@ -13,7 +13,8 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A test double for the two heads of a unit, with ports 1 and 2. The master's state is optimized, and the test chooses the other head's state.
+ * A test double for the two heads of a unit, with ports 1 and 2. The master's state is optimized,
+ * and the test chooses the other head's state.
  */
 public class TwoHeads implements PortGroups {
   private final AccessState behind;
@@ -24,6 +25,7 @@ public class TwoHeads implements PortGroups {
 
   /**
    * Creates the two heads.
+   *
    * @param behind the access state of the head that is not the master
    */
   public TwoHeads(AccessState behind) {
@@ -32,6 +34,7 @@ public class TwoHeads implements PortGroups {
 
   /**
    * Creates the two heads as seen from one of them.
+   *
    * @param own the number of the local head
    */
   public TwoHeads(AccessState behind, int own) {
@@ -39,16 +42,12 @@ public class TwoHeads implements PortGroups {
     this.own = own;
   }
 
-  /**
-   * Forces an access state on a head, regardless of the record.
-   */
+  /** Forces an access state on a head, regardless of the record. */
   public synchronized void force(int group, AccessState state) {
     forced.put(group, state);
   }
 
-  /**
-   * Removes the forced access state of a head.
-   */
+  /** Removes the forced access state of a head. */
   public synchronized void free(int group) {
     forced.remove(group);
   }

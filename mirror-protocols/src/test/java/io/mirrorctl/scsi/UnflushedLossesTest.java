@@ -3,7 +3,7 @@ package io.mirrorctl.scsi;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.scsi.UnitNexus.UnflushedLosses;
+import io.mirrorctl.scsi.LunNexusState.UnflushedLosses;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.Registrant;
@@ -17,7 +17,7 @@ class UnflushedLossesTest {
   }
 
   @Test
-  void remembersThoseWhoLeftLast() {
+  void remembersTheMostRecentlyDisconnectedInitiators() {
     disk.lose(IoFailure.OTHER); // This loss occurs before the unit exists.
     var losses = new UnflushedLosses(disk);
     for (int number = 0; number <= UnflushedLosses.MAX_REMEMBERED; number++) {

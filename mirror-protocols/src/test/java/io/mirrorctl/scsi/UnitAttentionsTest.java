@@ -8,9 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests the unit attentions that initiators receive for changes that they did not cause.
- */
+/** Tests the unit attentions that initiators receive for changes that they did not cause. */
 class UnitAttentionsTest {
   private static final String READY = "00 00000000 00";
   private static final String CAPACITY = "25 00 00000000 0000 00 00";
@@ -38,7 +36,7 @@ class UnitAttentionsTest {
   }
 
   @Test
-  void aNewSessionHearsSoOnce() {
+  void aNewSessionGetsOneUnitAttention() {
     target.map(0, unit);
     Nexus nexus = target.connect(new InitiatorPort("iqn.2026-01.test:late", 1), 1);
     byte[] inquiry = {0x12, 0, 0, 0, 36, 0};
@@ -50,10 +48,10 @@ class UnitAttentionsTest {
   }
 
   @Test
-  void allHearOfAnotherSizeButNotOfADeviceThatWasAway() {
+  void aSizeChangeIsReportedToAllButAnOutageIsNot() {
     Initiator alice = connect(1);
     Initiator bob = connect(2);
-    alice.hearOut(target);
+    alice.drainAttentions(target);
     size = 0;
     alice.run(CAPACITY);
     size = 1 << 20;
@@ -68,10 +66,11 @@ class UnitAttentionsTest {
   }
 
   /**
-   * Linux creates a disk of size zero in this case, and rereads the size only after a unit attention.
+   * Linux creates a disk of size zero in this case, and rereads the size only after a unit
+   * attention.
    */
   @Test
-  void whoCameBeforeTheDeviceHearsOfItsSize() {
+  void anInitiatorThatConnectedBeforeTheDeviceIsNotifiedOfItsSize() {
     size = 0;
     target.map(0, newUnit());
     Initiator early = new Initiator(target, 1);
@@ -91,7 +90,7 @@ class UnitAttentionsTest {
   }
 
   @Test
-  void aResetIsToldFirstAndHidesNothing() throws Exception {
+  void aResetIsReportedFirstAndHidesNoOtherAttention() throws Exception {
     Initiator alice = connect(1);
     target.map(1, unit);
     target.map(2, unit);

@@ -15,8 +15,8 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 class WriteAtomicTest {
   private static final int BLOCK = 512;
-  private static final UnitProperties ATOMIC =
-      new UnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false, true);
+  private static final LogicalUnitProperties ATOMIC =
+      new LogicalUnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false, true);
 
   private final MemoryDisk disk = new MemoryDisk(1 << 20, Set.of(DeviceFeature.ATOMIC_WRITES));
   private final Initiator initiator = new Initiator(Initiator.targetOf(disk, ATOMIC), 1);
@@ -38,13 +38,13 @@ class WriteAtomicTest {
     "9c 00 0000000000000800 0000 0101 00 00, 257, 5/2100, ",
     "9c 00 0000000000000800 0000 0000 00 00, 0, GOOD, "
   })
-  void allItsBlocksAreWrittenAtOnce(String cdb, int blocks, String outcome, String call) {
+  void allBlocksAreWrittenAtomically(String cdb, int blocks, String outcome, String call) {
     assertThat(details(initiator.run(cdb, filled(blocks)))).isEqualTo(outcome);
     assertThat(String.join(",", disk.takeCalls())).isEqualTo(call == null ? "" : call);
   }
 
   @Test
-  void whatFailsIsTold() {
+  void aFailureIsReported() {
     disk.fail(1, IoFailure.MEDIUM);
     assertThat(details(initiator.run("9c 00 0000000000000000 0000 0003 00 00", filled(3))))
         .isEqualTo("3/0c00");
@@ -54,9 +54,7 @@ class WriteAtomicTest {
     return ByteBuffer.wrap(Initiator.bytes(initiator.run("12 01 b0 00ff 00"))).getInt(44);
   }
 
-  /**
-   * The array keeps a copy of the last atomic write after the unit's last block.
-   */
+  /** The array keeps a copy of the last atomic write after the unit's last block. */
   @Test
   void sanitizeWipesWhatWasWrittenToo() {
     assertThat(details(initiator.run("48 02 0000000000 0000 00"))).isEqualTo("GOOD");
@@ -65,7 +63,7 @@ class WriteAtomicTest {
   }
 
   @Test
-  void aUnitWithoutItKnowsNoSuchCommand() {
+  void aUnitWithoutAtomicWritesRejectsTheOpcode() {
     var other = new Initiator(Initiator.targetOf(disk, Initiator.shape(BLOCK)), 2);
 
     assertThat(details(other.run("9c 00 0000000000000000 0000 0001 00 00", filled(1))))
@@ -75,7 +73,7 @@ class WriteAtomicTest {
   }
 
   @Test
-  void soDoesOneWhoseArrayHasLostItsPlace() {
+  void aUnitWhoseArrayHasLostItsRedoAreaRejectsTheOpcode() {
     var bare = new Initiator(Initiator.targetOf(new MemoryDisk(1 << 20), ATOMIC), 3);
 
     assertThat(details(bare.run("9c 00 0000000000000000 0000 0001 00 00", filled(1))))

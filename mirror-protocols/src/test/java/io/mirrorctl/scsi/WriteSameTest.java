@@ -14,7 +14,7 @@ class WriteSameTest {
   private final byte[] block = new byte[BLOCK];
 
   @Test
-  void aBlockIsWrittenAgainAndAgain() {
+  void aBlockIsRepeatedOverTheRange() {
     for (int i = 0; i < BLOCK; i++) {
       block[i] = (byte) i;
     }
@@ -37,11 +37,9 @@ class WriteSameTest {
     assertThat(disk.isAllocated(1)).isTrue();
   }
 
-  /**
-   * Blocks are not deallocated if they would then read differently from the data that was sent.
-   */
+  /** Blocks are not deallocated if they would then read differently from the data that was sent. */
   @Test
-  void blocksAreGivenBackByZeroes() {
+  void writingZeroesDeallocatesBlocks() {
     Arrays.fill(block, (byte) 7);
     assertThat(details(initiator.run("41 08 00000001 00 0002 00", block))).isEqualTo("GOOD");
     assertThat(disk.content()[BLOCK]).isEqualTo((byte) 7);
@@ -53,7 +51,7 @@ class WriteSameTest {
   }
 
   @Test
-  void noNumberOfBlocksMeansAllUpToTheEnd() {
+  void aZeroBlockCountMeansUpToTheEnd() {
     Arrays.fill(block, (byte) 7);
     assertThat(details(initiator.run("41 00 000007fe 00 0000 00", block))).isEqualTo("GOOD");
     assertThat(disk.content()[2046 * BLOCK - 1]).isZero();
@@ -67,7 +65,7 @@ class WriteSameTest {
   }
 
   @Test
-  void whatIsWrongIsRefused() {
+  void invalidCommandsAreRefused() {
     assertThat(details(initiator.run("93 00 0000000000000000 00008001 00 00", block)))
         .as("beyond the unit")
         .isEqualTo("5/2100");
@@ -81,7 +79,7 @@ class WriteSameTest {
   }
 
   @Test
-  void blocksOfAThickUnitAreNotGivenBack() {
+  void blocksOfAThickUnitAreNotDeallocated() {
     Initiator thick = new Initiator(Initiator.targetOf(disk, Initiator.thick(BLOCK)), 1);
     assertThat(details(thick.run("41 08 00000000 00 0001 00", block)))
         .isEqualTo("5/2400 in byte 1 bit 3");

@@ -8,18 +8,18 @@ import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
 
 /**
- * The connection between a supervisor and a worker. The two processes may run different versions, so unknown messages are skipped.
+ * The connection between a supervisor and a worker. The two processes may run different versions,
+ * so unknown messages are skipped.
  *
  * <p>Threading: one thread receives, and any thread may send.
  */
 public final class ControlChannel implements Closeable {
   /**
-   * The type of a message, which is sent by name. The supervisor sends the first four types, and the worker sends the others.
+   * The type of a message, which is sent by name. The supervisor sends the first four types, and
+   * the worker sends the others.
    */
   public enum Type {
-    /**
-     * Configures the worker. The message text is the {@link WorkerConfig}.
-     */
+    /** Configures the worker. The message text is the {@link WorkerConfig}. */
     CONFIGURE,
     /** The previous worker has exited. The text is the index of the preferred node. */
     SERVE,
@@ -39,9 +39,7 @@ public final class ControlChannel implements Closeable {
     NO_SPACE,
     /** Requests fail permanently. The text is the reason. */
     REVOKED,
-    /**
-     * Reports the array's size. The message text is the size that the device should have.
-     */
+    /** Reports the array's size. The message text is the size that the device should have. */
     SIZE,
     /** The kernel has closed the device. */
     CLOSED,

@@ -18,15 +18,17 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The worker's I/O thread. The loop drives the {@link DataPath}, replaces lost connections and reports to the supervisor. Blocking work runs on other threads, which pass their results back as tasks.
+ * The worker's I/O thread. The loop drives the {@link RequestForwarder}, replaces lost connections
+ * and reports to the supervisor. Blocking work runs on other threads, which pass their results back
+ * as tasks.
  */
 final class EventLoop {
   private static final int TICK_MILLIS = 250;
   private static final long SIZE_INTERVAL_MILLIS = 2_000;
 
   private final RequestLog log;
-  private final DataPath path;
-  private final NodeSearch search;
+  private final RequestForwarder path;
+  private final UsableNodeFinder search;
   private final ControlChannel supervisor;
   private final List<NbdUri> nodes;
   private final Env env;
@@ -49,12 +51,12 @@ final class EventLoop {
       throws IOException {
     KernelChannel kernel =
         config.fuse()
-            ? new FuseChannel(KernelFile.STANDARD_INPUT, log, config.geometry())
-            : new NbdChannel(KernelFile.STANDARD_INPUT, log);
+            ? new FuseChannel(NativeFileDescriptor.STANDARD_INPUT, log, config.geometry())
+            : new NbdChannel(NativeFileDescriptor.STANDARD_INPUT, log);
     this.log = log;
     this.nodes = config.nodes();
-    this.path = new DataPath(log, kernel, nodes.size(), env);
-    this.search = new NodeSearch(config, env);
+    this.path = new RequestForwarder(log, kernel, nodes.size(), env);
+    this.search = new UsableNodeFinder(config, env);
     this.supervisor = supervisor;
     this.env = env;
   }
@@ -90,7 +92,7 @@ final class EventLoop {
     }
     poller.watch(
         Poller.KERNEL,
-        KernelFile.STANDARD_INPUT.descriptor(),
+        NativeFileDescriptor.STANDARD_INPUT.descriptor(),
         path.intake() == KernelChannel.Received.NOTHING,
         path.hasUnsentReplies());
     poller.watch(Poller.NODE, socket, pipeline != null, pipeline != null && !sentAll);
@@ -157,10 +159,10 @@ final class EventLoop {
     });
   }
 
-  private void connected(NodeSearch.Found<NbdPipeline> found) {
+  private void connected(UsableNodeFinder.Found<NbdPipeline> found) {
     pipeline = found.connection();
     node = found.node();
-    KernelFile file = KernelFile.of(pipeline.channel());
+    NativeFileDescriptor file = NativeFileDescriptor.of(pipeline.channel());
     if (nodes.get(node).address() instanceof Endpoint.Unix) {
       file.enlargeSendBuffer();
     }
@@ -189,9 +191,7 @@ final class EventLoop {
     attempted.complete(true);
   }
 
-  /**
-   * Flushes the array, releases it and stops the loop. Any thread may call this method.
-   */
+  /** Flushes the array, releases it and stops the loop. Any thread may call this method. */
   void detach() {
     Background.onSuccess(
         attempted, _ -> post(() -> path.flush(success -> post(() -> release(success)))));
@@ -207,9 +207,7 @@ final class EventLoop {
     stopped = true;
   }
 
-  /**
-   * Makes {@link #run} return. Any thread may call this method.
-   */
+  /** Makes {@link #run} return. Any thread may call this method. */
   void stop() {
     post(() -> stopped = true);
   }

@@ -8,9 +8,12 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 
 /**
- * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel ignores a second reply to a request.
+ * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
+ * ignores a second reply to a request.
  *
- * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If such a process were killed during that system call, the kernel would keep the descriptor open and wait for a reply.
+ * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If such a
+ * process were killed during that system call, the kernel would keep the descriptor open and wait
+ * for a reply.
  */
 public final class FuseChannel implements KernelChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");
@@ -61,15 +64,15 @@ public final class FuseChannel implements KernelChannel {
   private static final int MAX_BYTES = 1 << 20;
   private static final short MAX_IN_FLIGHT = 128;
 
-  private final KernelFile kernel;
+  private final NativeFileDescriptor kernel;
   private final RequestLog log;
   private final ByteBuffer memory;
-  private final Geometry geometry;
+  private final AttachedDeviceGeometry geometry;
   private final IoVector vector = new IoVector();
   private final ByteBuffer reply = SystemCall.struct(128);
   private final long replyAddress = SystemCall.address(reply);
 
-  FuseChannel(KernelFile kernel, RequestLog log, Geometry geometry) {
+  FuseChannel(NativeFileDescriptor kernel, RequestLog log, AttachedDeviceGeometry geometry) {
     this.kernel = kernel;
     this.log = log;
     this.memory = log.memory();
@@ -77,10 +80,11 @@ public final class FuseChannel implements KernelChannel {
   }
 
   /**
-   * Mounts a FUSE file over an existing file, and returns the descriptor from which the FUSE requests are read.
+   * Mounts a FUSE file over an existing file, and returns the descriptor from which the FUSE
+   * requests are read.
    */
-  public static KernelFile mount(Path file) throws IOException {
-    KernelFile kernel = KernelFile.open(DEVICE);
+  public static NativeFileDescriptor mount(Path file) throws IOException {
+    NativeFileDescriptor kernel = NativeFileDescriptor.open(DEVICE);
     String options =
         "fd=%s,rootmode=%o,user_id=0,group_id=0,max_read=%s"
             .formatted(kernel.descriptor(), REGULAR_FILE, MAX_BYTES);
@@ -216,7 +220,8 @@ public final class FuseChannel implements KernelChannel {
   }
 
   /**
-   * Writes the file's attributes into the reply. The kernel must not cache the attributes, so that the file can grow. Direct I/O does not query them.
+   * Writes the file's attributes into the reply. The kernel must not cache the attributes, so that
+   * the file can grow. Direct I/O does not query them.
    */
   private void putAttributes() {
     padTo(16);
@@ -229,7 +234,8 @@ public final class FuseChannel implements KernelChannel {
   }
 
   /**
-   * Writes the file system statistics into the reply. A loop device uses the reported block size as its discard granularity.
+   * Writes the file system statistics into the reply. A loop device uses the reported block size as
+   * its discard granularity.
    */
   private void putStatistics() {
     padTo(40);

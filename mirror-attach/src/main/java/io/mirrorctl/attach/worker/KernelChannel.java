@@ -1,7 +1,9 @@
 package io.mirrorctl.attach.worker;
 
 /**
- * A channel over which the kernel sends a device's requests and receives the replies. No method blocks. All progress is stored in the request's slot in the {@link RequestLog}, so that a new worker can repeat an interrupted call.
+ * A channel over which the kernel sends a device's requests and receives the replies. No method
+ * blocks. All progress is stored in the request's slot in the {@link RequestLog}, so that a new
+ * worker can repeat an interrupted call.
  */
 interface KernelChannel {
   /** The result of an attempt to receive a request. */
@@ -23,7 +25,8 @@ interface KernelChannel {
   boolean reply(KernelRequest request);
 
   /**
-   * Returns whether the request's reply has been partly sent. A partly sent reply must be completed before any other reply is sent.
+   * Returns whether the request's reply has been partly sent. A partly sent reply must be completed
+   * before any other reply is sent.
    */
   boolean isReplyStarted(KernelRequest request);
 }

@@ -3,13 +3,9 @@ package io.mirrorctl.attach.worker;
 import java.util.ArrayList;
 import java.util.List;
 
-/**
- * An I/O request from the kernel. Each request occupies one slot of the {@link RequestLog}.
- */
+/** An I/O request from the kernel. Each request occupies one slot of the {@link RequestLog}. */
 final class KernelRequest {
-  /**
-   * The type of a request. The ordinal is stored in the request log.
-   */
+  /** The type of a request. The ordinal is stored in the request log. */
   enum Kind {
     READ,
     WRITE,
@@ -19,7 +15,8 @@ final class KernelRequest {
   }
 
   /**
-   * The state of a slot, which determines what a new worker must do with it. The ordinal is stored in the request log.
+   * The state of a slot, which determines what a new worker must do with it. The ordinal is stored
+   * in the request log.
    */
   enum State {
     /** The slot is unused. */
@@ -36,9 +33,7 @@ final class KernelRequest {
     REPLYING
   }
 
-  /**
-   * The progress of a request on the current connection.
-   */
+  /** The progress of a request on the current connection. */
   enum Progress {
     QUEUED,
     IN_FLIGHT,
@@ -66,26 +61,26 @@ final class KernelRequest {
   long completedBytes;
   long sentMillis;
 
-  /**
-   * The overlapping writes, discards and zeroing requests that are waiting for this request.
-   */
+  /** The overlapping writes, discards and zeroing requests that are waiting for this request. */
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay, which means that the array may have been missing it.
+   * Whether this acknowledged write has been queued for replay, which means that the array may have
+   * been missing it.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of connections that were lost after this request had been in flight for several seconds.
+   * The number of connections that were lost after this request had been in flight for several
+   * seconds.
    */
   int stalls;
 
   long stalledMillis;
 
-  /** The value of {@link UnflushedChanges#generation} when this read started. */
+  /** The value of {@link UnflushedWriteQueue#generation} when this read started. */
   long generation;
 
   /** Whether this read has failed once and now skips all ranges that the log can supply. */

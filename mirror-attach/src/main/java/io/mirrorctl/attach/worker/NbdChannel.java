@@ -9,7 +9,11 @@ import java.nio.ByteOrder;
 /**
  * Serves the kernel's NBD client over a stream socket that outlives the worker.
  *
- * <p>A new worker must know exactly how many bytes its predecessor transferred, but the return value of a system call is lost with the process. {@code recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument, so each slot of the request log contains an {@code mmsghdr}. The structure's padding holds the sum of all earlier byte counts for the slot. A single memory store updates both the count and the sum.
+ * <p>A new worker must know exactly how many bytes its predecessor transferred, but the return
+ * value of a system call is lost with the process. {@code recvmmsg} and {@code sendmmsg} also store
+ * the byte count in their {@code mmsghdr} argument, so each slot of the request log contains an
+ * {@code mmsghdr}. The structure's padding holds the sum of all earlier byte counts for the slot. A
+ * single memory store updates both the count and the sum.
  */
 final class NbdChannel implements KernelChannel {
   // Offsets in the slot's message area.
@@ -30,14 +34,14 @@ final class NbdChannel implements KernelChannel {
   private static final int EARLIER_BYTES_SHIFT =
       ByteOrder.nativeOrder() == ByteOrder.LITTLE_ENDIAN ? 32 : 0;
 
-  private final KernelFile socket;
+  private final NativeFileDescriptor socket;
   private final RequestLog log;
   private final ByteBuffer memory;
   private final ByteBuffer wire;
   private final IoVector vector = new IoVector();
   private boolean closed;
 
-  NbdChannel(KernelFile socket, RequestLog log) {
+  NbdChannel(NativeFileDescriptor socket, RequestLog log) {
     this.socket = socket;
     this.log = log;
     this.memory = log.memory();

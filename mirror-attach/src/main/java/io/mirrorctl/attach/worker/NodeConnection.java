@@ -4,7 +4,8 @@ import io.mirrorctl.nbd.client.NbdPipeline;
 import java.nio.ByteBuffer;
 
 /**
- * A connection on which the {@link DataPath} sends requests to a node. The requests complete asynchronously, in any order.
+ * A connection on which the {@link RequestForwarder} sends requests to a node. The requests
+ * complete asynchronously, in any order.
  */
 interface NodeConnection {
   int maxRequestBytes();

@@ -4,7 +4,8 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * Waits in a single {@code poll} call for the kernel's descriptor, the node's socket and wakeups from other threads.
+ * Waits in a single {@code poll} call for the kernel's descriptor, the node's socket and wakeups
+ * from other threads.
  */
 final class Poller {
   // The offsets of the pollfd structures.
@@ -45,9 +46,7 @@ final class Poller {
     return (entries.getShort(entry + RETURNED_EVENTS) & ~POLLOUT) != 0;
   }
 
-  /**
-   * Interrupts the current or the next call of {@link #await}. Any thread may call this method.
-   */
+  /** Interrupts the current or the next call of {@link #await}. Any thread may call this method. */
   void wakeUp() {
     int _ = SystemCall.WRITE.call(wakeup, SystemCall.address(one), Long.BYTES);
   }

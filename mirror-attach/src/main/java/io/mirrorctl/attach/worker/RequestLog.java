@@ -19,9 +19,13 @@ import org.jspecify.annotations.Nullable;
 /**
  * The shared memory that holds every unanswered request and every unflushed write of a device.
  *
- * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each request directly into the shared memory, so a request is never lost when the worker dies. A slot changes its state with a single memory store, which is ordered after all the stores that the new state depends on.
+ * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
+ * request directly into the shared memory, so a request is never lost when the worker dies. A slot
+ * changes its state with a single memory store, which is ordered after all the stores that the new
+ * state depends on.
  *
- * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device therefore keeps working even if the rest of the log is full of writes that the array refuses.
+ * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device
+ * therefore keeps working even if the rest of the log is full of writes that the array refuses.
  *
  * <p>Threading: one thread of one process at a time.
  */
@@ -63,6 +67,7 @@ public final class RequestLog {
 
   /**
    * Creates a log on memory that already has a header.
+   *
    * @param afterTransition lets a simulation kill the worker after any change of a slot's state
    */
   RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
@@ -76,8 +81,8 @@ public final class RequestLog {
   }
 
   /** Creates an empty log, which exists as long as the returned file is open. */
-  public static KernelFile create(long deviceBytes) throws IOException {
-    KernelFile log = KernelFile.inMemory("mirrorctl-requests");
+  public static NativeFileDescriptor create(long deviceBytes) throws IOException {
+    NativeFileDescriptor log = NativeFileDescriptor.inMemory("mirrorctl-requests");
     try (FileChannel file = FileChannel.open(log.path(), StandardOpenOption.WRITE)) {
       file.write(header(deviceBytes));
       file.write(ByteBuffer.allocate(1), BYTES - 1);
@@ -106,7 +111,8 @@ public final class RequestLog {
   }
 
   /**
-   * Locks the log in memory and touches every page, to prevent later page faults. The kernel fails a request if SIGKILL interrupts a page fault while the kernel is copying that request.
+   * Locks the log in memory and touches every page, to prevent later page faults. The kernel fails
+   * a request if SIGKILL interrupts a page fault while the kernel is copying that request.
    */
   private void populate() {
     if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
@@ -168,7 +174,8 @@ public final class RequestLog {
   }
 
   /**
-   * Finds free data pages for the request that is being received. Returns false if no gap is large enough.
+   * Finds free data pages for the request that is being received. Returns false if no gap is large
+   * enough.
    */
   boolean place(KernelRequest request, int bytes) {
     int pages = Math.ceilDiv(bytes, PAGE_BYTES);
@@ -242,7 +249,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns the offset of the slot's message area, whose 120 bytes belong to the {@link KernelChannel}.
+   * Returns the offset of the slot's message area, whose 120 bytes belong to the {@link
+   * KernelChannel}.
    */
   int messageStart(KernelRequest request) {
     return start(request.slot) + MESSAGE;
@@ -266,7 +274,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns whether a node has refused this client permanently. The refusal is stored in the log because the nodes may forget it later.
+   * Returns whether a node has refused this client permanently. The refusal is stored in the log
+   * because the nodes may forget it later.
    */
   boolean isRevoked() {
     return memory.getInt(REVOKED) != 0;

@@ -47,7 +47,8 @@ enum SystemCall {
   private static final ValueLayout WORD = ValueLayout.JAVA_LONG;
 
   /**
-   * The method handle for all functions. One signature is enough, because all arguments are passed in registers.
+   * The method handle for all functions. One signature is enough, because all arguments are passed
+   * in registers.
    */
   private static final MethodHandle CALL =
       Linker.nativeLinker()

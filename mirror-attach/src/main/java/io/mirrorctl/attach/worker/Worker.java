@@ -15,17 +15,17 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The entry point of the worker process. The worker exits on any unexpected error, including a lack of memory. No request is lost, because the supervisor then starts a new worker.
+ * The entry point of the worker process. The worker exits on any unexpected error, including a lack
+ * of memory. No request is lost, because the supervisor then starts a new worker.
  */
 public final class Worker {
   /**
-   * The name of the internal subcommand that runs a worker. The subcommand's argument is the path of the supervisor's socket.
+   * The name of the internal subcommand that runs a worker. The subcommand's argument is the path
+   * of the supervisor's socket.
    */
   public static final String COMMAND = "attach-worker";
 
-  /**
-   * The JVM options of a worker. The launcher script uses the same options.
-   */
+  /** The JVM options of a worker. The launcher script uses the same options. */
   public static final ImmutableList<String> JAVA_OPTIONS =
       ImmutableList.of(
           "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
@@ -66,7 +66,7 @@ public final class Worker {
     RequestLog log = RequestLog.open(config.log());
     try (SocketChannel trial = SocketChannel.open(StandardProtocolFamily.UNIX)) {
       // An unsuitable Java runtime must fail here, before this worker takes over the device.
-      KernelFile _ = KernelFile.of(trial);
+      NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
     }
     supervisor.send(ControlChannel.Type.READY, String.join("\n", ownFiles(config.tls())));
     ControlChannel.Message order = supervisor.receive();

@@ -27,7 +27,7 @@ public record WorkerConfig(
     NbdClientTls tls,
     AttachLock.Client client,
     String description,
-    Geometry geometry,
+    AttachedDeviceGeometry geometry,
     boolean fuse,
     Path log) {
 
@@ -69,7 +69,7 @@ public record WorkerConfig(
         new AttachLock.Client(
             UUID.fromString(values.getProperty("client")), values.getProperty("host")),
         values.getProperty("description"),
-        new Geometry(
+        new AttachedDeviceGeometry(
             Long.parseLong(values.getProperty("bytes")),
             Integer.parseInt(values.getProperty("sector-bytes")),
             flag.test("discards")),

@@ -7,9 +7,9 @@
  * <ul>
  *   <li>{@code Worker} is the process, and {@code EventLoop} is its I/O thread.
  *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel.
- *   <li>{@code DataPath} decides what is sent and retried, using {@code UnflushedChanges}, {@code
- *       Flushes} and {@code Replies}.
- *   <li>{@code NodeSearch} finds the next node.
+ *   <li>{@code RequestForwarder} decides what is sent and retried, using {@code
+ *       UnflushedWriteQueue}, {@code FlushCoordinator} and {@code KernelReplyQueue}.
+ *   <li>{@code UsableNodeFinder} finds the next node.
  * </ul>
  *
  * <p>Not API: may change in any release. However, a new worker must accept the {@code RequestLog},

@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -25,29 +25,31 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Only child processes access the file, as {@link FuseChannel} requires. */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class FuseChannelTest {
   private static final int BYTES = 3 << 20;
 
   @TempDir Path directory;
-  private final ForgetfulNodes nodes = new ForgetfulNodes(BYTES);
+  private final VolatileCacheNodes nodes = new VolatileCacheNodes(BYTES);
   private Path file;
   private SimulatedWorker worker;
   private CompletableFuture<Boolean> served;
 
   @BeforeEach
   void mountFile() throws IOException {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     file = Files.createFile(directory.resolve("file"));
     mount(true);
   }
 
   /** Mounts the file. The worker is killed repeatedly during every test. */
   private void mount(boolean discards) throws IOException {
-    KernelFile kernel = FuseChannel.mount(file);
+    NativeFileDescriptor kernel = FuseChannel.mount(file);
     worker =
         new SimulatedWorker(
-            nodes, log -> new FuseChannel(kernel, log, new Geometry(BYTES, 512, discards)), 1);
+            nodes,
+            log -> new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards)),
+            1);
     worker.killOneIn = 12;
     served =
         Await.start(

@@ -8,7 +8,8 @@ import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Plants bugs that each remove one rule that lets an attached device survive the loss of its worker and its node.
+ * Plants bugs that each remove one rule that lets an attached device survive the loss of its worker
+ * and its node.
  */
 @Tag("slow")
 class PlantedWorkerBugsTest {
@@ -20,15 +21,15 @@ class PlantedWorkerBugsTest {
         Arguments.of(
             bug(
                 "worker-forgets: a new worker drops acknowledged writes",
-                "DataPath",
+                "RequestForwarder",
                 "case ACKNOWLEDGED -> changes.add(request);",
                 "case ACKNOWLEDGED -> {}"),
-            "DataPathTest#acknowledgedWritesSurviveTheWorkerAndTheNode",
+            "RequestForwarderTest#acknowledgedWritesSurviveTheWorkerAndTheNode",
             "to contain exactly"),
         Arguments.of(
             bug(
                 "worker-retirement: the newest change is retired first",
-                "UnflushedChanges",
+                "UnflushedWriteQueue",
                 "change : covered)",
                 "change : covered.reversed())"),
             KILLS,
@@ -36,7 +37,7 @@ class PlantedWorkerBugsTest {
         Arguments.of(
             bug(
                 "worker-order: overlapping changes are sent together",
-                "DataPath",
+                "RequestForwarder",
                 "!changes.takeTurn(request)",
                 "false"),
             KILLS,
@@ -47,23 +48,23 @@ class PlantedWorkerBugsTest {
                 "Flushes",
                 "changes.isReplaying()",
                 "false"),
-            "DataPathTest#aBrieflyRefusedReplayCausesNoError",
+            "RequestForwarderTest#aBrieflyRefusedReplayCausesNoError",
             "to start with"),
         Arguments.of(
             bug(
                 "worker-refused: a refused write keeps superseded data",
-                "UnflushedChanges",
+                "UnflushedWriteQueue",
                 "log.copyOverlap(newer, older);",
                 ""),
-            "DataPathTest#aRefusedWriteNeverReplacesNewerData",
+            "RequestForwarderTest#aRefusedWriteNeverReplacesNewerData",
             "to contain exactly"),
         Arguments.of(
             bug(
                 "worker-stale-read: a read misses a replayed write",
-                "DataPath",
+                "RequestForwarder",
                 "request.generation != changes.generation()",
                 "false"),
-            "DataPathTest#aReadThatOvertookAReplayIsRepeated",
+            "RequestForwarderTest#aReadThatOvertookAReplayIsRepeated",
             "to contain exactly"),
         Arguments.of(
             bug(

@@ -19,7 +19,7 @@ class RequestLogTest {
   void aMissingOrUnknownLogIsNotMistakenForAnEmptyOne(@TempDir Path directory) throws IOException {
     assertThatThrownBy(() -> RequestLog.open(directory.resolve("log")))
         .hasMessageContaining("is missing");
-    try (KernelFile log = RequestLog.create(4096)) {
+    try (NativeFileDescriptor log = RequestLog.create(4096)) {
       Files.writeString(log.path(), "mctllog2", StandardOpenOption.WRITE);
       assertThatThrownBy(() -> RequestLog.open(log.path())).hasMessageContaining("unknown layout");
     }
@@ -27,14 +27,15 @@ class RequestLogTest {
 
   @Test
   void onlyTheOwnerCanReadTheLog() throws IOException {
-    try (KernelFile log = RequestLog.create(4096)) {
+    try (NativeFileDescriptor log = RequestLog.create(4096)) {
       assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(log.path())))
           .isEqualTo("rw-------");
     }
   }
 
   /**
-   * Every later version must read this layout, because a reload passes the request log to the new version.
+   * Every later version must read this layout, because a reload passes the request log to the new
+   * version.
    */
   @Test
   void theFirstLayoutIsStillRead() throws IOException {

@@ -13,11 +13,9 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.function.IntSupplier;
 
-/**
- * Simulates the kernel's NBD client on a real socket. Offsets and lengths are in blocks.
- */
+/** Simulates the kernel's NBD client on a real socket. Offsets and lengths are in blocks. */
 final class SimulatedDevice implements AutoCloseable {
-  private static final int BLOCK = ForgetfulNodes.BLOCK;
+  private static final int BLOCK = VolatileCacheNodes.BLOCK;
   private static final int AF_UNIX = 1;
   private static final int NONBLOCKING_STREAM = 0x80801;
   private static final int SOL_SOCKET = 1;
@@ -31,21 +29,21 @@ final class SimulatedDevice implements AutoCloseable {
   }
 
   final SimulatedWorker worker;
-  private final KernelFile client;
-  private final KernelFile server;
+  private final NativeFileDescriptor client;
+  private final NativeFileDescriptor server;
   private final Queue<ByteBuffer> outgoing = new ArrayDeque<>();
   private final Map<Long, Call> pending = new HashMap<>();
   private final ByteBuffer header = ByteBuffer.allocateDirect(Nbd.SIMPLE_REPLY_BYTES);
   private long cookie;
   private IntSupplier chunk = () -> Integer.MAX_VALUE;
 
-  SimulatedDevice(ForgetfulNodes nodes, long seed) {
+  SimulatedDevice(VolatileCacheNodes nodes, long seed) {
     ByteBuffer pair = SystemCall.struct(8);
     assertThat(
             SystemCall.SOCKETPAIR.call(AF_UNIX, NONBLOCKING_STREAM, 0, SystemCall.address(pair), 0))
         .isZero();
-    client = new KernelFile(pair.getInt(0));
-    server = new KernelFile(pair.getInt(4));
+    client = new NativeFileDescriptor(pair.getInt(0));
+    server = new NativeFileDescriptor(pair.getInt(4));
     worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed);
   }
 

@@ -14,7 +14,7 @@ import java.util.Random;
 import java.util.function.Function;
 
 /**
- * Runs the real data path and log against {@link ForgetfulNodes} in simulated time. The node
+ * Runs the real data path and log against {@link VolatileCacheNodes} in simulated time. The node
  * executes and answers requests in an order that a seed determines. A kill discards everything but
  * the log's memory.
  */
@@ -27,7 +27,7 @@ final class SimulatedWorker {
     void run() throws DeviceException;
   }
 
-  private final ForgetfulNodes nodes;
+  private final VolatileCacheNodes nodes;
   private final Function<RequestLog, KernelChannel> channels;
   private final Random random;
   private final ByteBuffer memory = ByteBuffer.allocateDirect(RequestLog.BYTES);
@@ -39,19 +39,21 @@ final class SimulatedWorker {
   private boolean alive;
 
   RequestLog log;
-  DataPath path;
+  RequestForwarder path;
   boolean reachable = true;
   boolean holdReadReplies;
   int maxRequestBytes = 1 << 20;
 
   /**
-   * If positive, the worker is killed with a probability of one in this number after each transition and system call.
+   * If positive, the worker is killed with a probability of one in this number after each
+   * transition and system call.
    */
   int killOneIn;
 
   int kills;
 
-  SimulatedWorker(ForgetfulNodes nodes, Function<RequestLog, KernelChannel> channels, long seed) {
+  SimulatedWorker(
+      VolatileCacheNodes nodes, Function<RequestLog, KernelChannel> channels, long seed) {
     this.nodes = nodes;
     this.channels = channels;
     this.random = new Random(seed);
@@ -74,7 +76,7 @@ final class SimulatedWorker {
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    path = new DataPath(log, new MortalChannel(channels.apply(log)), 2, env);
+    path = new RequestForwarder(log, new MortalChannel(channels.apply(log)), 2, env);
     alive = true;
   }
 

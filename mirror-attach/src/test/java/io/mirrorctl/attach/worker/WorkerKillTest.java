@@ -20,13 +20,13 @@ class WorkerKillTest {
   @ParameterizedTest
   @ValueSource(longs = {1, 2, 3, 4})
   void everyRequestIsAnsweredOnceAndNoWriteIsLostOrReverted(long seed) {
-    var nodes = new ForgetfulNodes(BLOCKS * ForgetfulNodes.BLOCK);
+    var nodes = new VolatileCacheNodes(BLOCKS * VolatileCacheNodes.BLOCK);
     var random = new Random(seed);
     byte[] expected = new byte[BLOCKS];
     try (var device = new SimulatedDevice(nodes, seed)) {
       device.fragment(random);
       device.worker.killOneIn = 40;
-      device.worker.maxRequestBytes = 16 * ForgetfulNodes.BLOCK;
+      device.worker.maxRequestBytes = 16 * VolatileCacheNodes.BLOCK;
       for (int round = 0; round < 150; round++) {
         changeConcurrently(device, expected, random);
         if (random.nextInt(4) == 0) {

@@ -132,8 +132,8 @@ public final class AttachCommand extends DiskSubcommand {
     Optional<Path> directory =
         at.isPresent() ? Optional.of(at.get().toFile().getCanonicalFile().toPath()) : at;
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    var boot = new BootMount(HostSystem.local(), array);
-    Optional<BootMount.Plan> plan =
+    var boot = new SystemdMountConfig(HostSystem.local(), array);
+    Optional<SystemdMountConfig.Plan> plan =
         atBoot
             ? Optional.of(
                 parsed(() -> boot.plan(serviceOptions(), directory, mountOptions.orElse(""))))
@@ -260,7 +260,8 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the options from this command line that the systemd service needs in order to attach the array in the same way.
+   * Returns the options from this command line that the systemd service needs in order to attach
+   * the array in the same way.
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();

@@ -36,7 +36,7 @@ public final class DetachCommand extends Subcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     AttachedArray.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
-    var boot = new BootMount(HostSystem.local(), array(name));
+    var boot = new SystemdMountConfig(HostSystem.local(), array(name));
     boolean removesUnits = forget && boot.exists();
     Optional<AttachedArray> attached = AttachedArray.find(name);
     if (attached.isPresent()) {

@@ -7,7 +7,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -16,7 +16,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that the device is blank. The absence of a known signature is not sufficient, because a damaged file system may also lack a signature.
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that
+ * the device is blank. The absence of a known signature is not sufficient, because a damaged file
+ * system may also lack a signature.
  */
 record FileSystemCreation(String type) {
   FileSystemCreation {
@@ -35,7 +37,7 @@ record FileSystemCreation(String type) {
   void apply(String array, Path device, Consumer<String> notes) throws IOException {
     Optional<String> contents;
     try (BlockDevice disk = FileDevice.open(device, new DeviceAccess.ReadOnly())) {
-      contents = ForeignData.find(disk);
+      contents = ExistingDataDetector.find(disk);
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.PROTECTED,

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.attach;
 
-import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -38,7 +38,8 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
     boolean reported = false;
     while (true) {
       NodeClient node = local.get();
-      try (var _ = WaitingNotes.with(console, node)) { // A starting node replies when it is ready.
+      try (var _ =
+          WaitReasonPrinter.with(console, node)) { // A starting node replies when it is ready.
         return query(node, array);
       } catch (CommandException | NodeClient.NodeEnded e) {
         ExitCode code = CommandFailure.of(e).code();
@@ -78,7 +79,8 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
   }
 
   /**
-   * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier release, or if the node is out of its cluster and the array is not clustered.
+   * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
+   * release, or if the node is out of its cluster and the array is not clustered.
    */
   private static Optional<Topology> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

@@ -20,7 +20,9 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Model.PositionalParamSpec;
 
 /**
- * The generator of the shell completion script. The script consists of picocli's completion for commands and options, followed by code that queries the node for names. A parameter's label determines whether array, disk or node names are completed for it.
+ * The generator of the shell completion script. The script consists of picocli's completion for
+ * commands and options, followed by code that queries the node for names. A parameter's label
+ * determines whether array, disk or node names are completed for it.
  */
 final class CompletionScript {
   private static final ImmutableSet<String> ARRAYS = ImmutableSet.of("NAME", "ARRAY");
@@ -31,9 +33,7 @@ final class CompletionScript {
   private static final ImmutableSet<String> NEW_DISK_COMMANDS =
       ImmutableSet.of("add", "assemble", "confirm");
 
-  /**
-   * The command whose array argument names an array that is not running yet.
-   */
+  /** The command whose array argument names an array that is not running yet. */
   private static final String NEW_ARRAY_COMMAND = "assemble";
 
   private final CommandLine all;
@@ -105,7 +105,9 @@ final class CompletionScript {
     return switch (arg) {
       case OptionSpec option -> option.longestName();
       case PositionalParamSpec positional -> Integer.toString(positional.index().min());
-      default -> throw new IllegalArgumentException("neither option nor parameter: " + arg);
+      default ->
+          throw new IllegalArgumentException(
+              "the argument is neither an option nor a parameter: " + arg);
     };
   }
 

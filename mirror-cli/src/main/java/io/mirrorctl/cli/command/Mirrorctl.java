@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.cli.command.base.GroupCommand;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Format;
+import io.mirrorctl.cli.output.ReportFormat;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import java.util.ArrayList;
@@ -69,7 +69,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   /**
-   * Returns a minimal command line that suffices for the given arguments, because loading the options of all commands takes longer than running most commands. If the arguments begin with a command, the result contains only that command. Otherwise the result contains the commands that the arguments name, and only the names of the other commands, which help and error messages need.
+   * Returns a minimal command line that suffices for the given arguments, because loading the
+   * options of all commands takes longer than running most commands. If the arguments begin with a
+   * command, the result contains only that command. Otherwise the result contains the commands that
+   * the arguments name, and only the names of the other commands, which help and error messages
+   * need.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);
@@ -138,7 +142,8 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
 
   @Override
   public Console console(CommandLine commandLine) {
-    Format format = json ? Format.JSON : export ? Format.EXPORT : Format.TEXT;
+    ReportFormat format =
+        json ? ReportFormat.JSON : export ? ReportFormat.EXPORT : ReportFormat.TEXT;
     return new Console(
         commandLine.getOut(),
         commandLine.getErr(),

@@ -90,7 +90,8 @@ final class UsageErrors {
   }
 
   /**
-   * Guesses the intended command or option. A user who types an option may mean a command, because mdadm's commands are options.
+   * Guesses the intended command or option. A user who types an option may mean a command, because
+   * mdadm's commands are options.
    */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();

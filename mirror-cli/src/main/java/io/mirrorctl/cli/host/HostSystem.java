@@ -2,7 +2,7 @@ package io.mirrorctl.cli.host;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
@@ -14,18 +14,15 @@ import java.util.stream.Stream;
 
 /**
  * The host system that a command configures.
+ *
  * @param root the root directory of the host's files
  * @param programs runs programs on the host
  */
 public record HostSystem(Path root, Programs programs) {
-  /**
-   * The path of the file that records what {@code mirrorctl setup} has installed.
-   */
+  /** The path of the file that records what {@code mirrorctl setup} has installed. */
   public static final String SETUP_STATE = "/etc/mirrorctl/setup.json";
 
-  /**
-   * A runner for external programs.
-   */
+  /** A runner for external programs. */
   @FunctionalInterface
   public interface Programs {
     /**
@@ -41,9 +38,7 @@ public record HostSystem(Path root, Programs programs) {
     return new HostSystem(Path.of("/"), HostSystem::execute);
   }
 
-  /**
-   * Resolves an absolute path of the host against the root directory.
-   */
+  /** Resolves an absolute path of the host against the root directory. */
   public Path path(String absolute) {
     return root.resolve(absolute.substring(1));
   }
@@ -69,23 +64,25 @@ public record HostSystem(Path root, Programs programs) {
   /** Returns the text of a file, or nothing if the file does not exist. */
   public Optional<String> read(String file) throws IOException {
     try {
-      return Optional.of(new String(SmallFile.read(path(file)), UTF_8));
+      return Optional.of(new String(SizeLimitedFileIo.read(path(file)), UTF_8));
     } catch (NoSuchFileException e) {
       return Optional.empty();
     }
   }
 
   /**
-   * Replaces a file atomically and durably. The file is readable only by its owner, even while it is being written.
+   * Replaces a file atomically and durably. The file is readable only by its owner, even while it
+   * is being written.
    */
   public void write(String file, String text) throws IOException {
     Path target = path(file);
     Files.createDirectories(target.getParent());
-    Path staged = path(file + ".new"); // SmallFile writes to this file and keeps its permissions.
+    Path staged =
+        path(file + ".new"); // SizeLimitedFileIo writes to this file and keeps its permissions.
     Files.deleteIfExists(staged);
     Files.createFile(
         staged, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
-    SmallFile.replace(target, text.getBytes(UTF_8));
+    SizeLimitedFileIo.replace(target, text.getBytes(UTF_8));
   }
 
   private static void execute(List<String> command) throws IOException {

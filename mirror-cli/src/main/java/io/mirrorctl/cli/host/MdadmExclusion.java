@@ -8,7 +8,8 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The mdadm configuration that keeps Linux md from assembling a new array at boot. If md assembled the array, mirrorctl could not open its disks.
+ * The mdadm configuration that keeps Linux md from assembling a new array at boot. If md assembled
+ * the array, mirrorctl could not open its disks.
  */
 public final class MdadmExclusion {
   private static final String CONFIGURATION = "/etc/mdadm/mdadm.conf";
@@ -16,7 +17,9 @@ public final class MdadmExclusion {
   private MdadmExclusion() {}
 
   /**
-   * Adds an array to mdadm's ignore list if the array starts at boot and {@code setup} manages the host. In other cases, this method only returns advice.
+   * Adds an array to mdadm's ignore list if the array starts at boot and {@code setup} manages the
+   * host. In other cases, this method only returns advice.
+   *
    * @return a note for the operator
    */
   public static Optional<String> apply(HostSystem host, UUID array, boolean startsAtBoot) {

@@ -16,12 +16,15 @@ import java.util.Collections;
 import java.util.List;
 
 /**
- * The private certificate authority (CA) of a cluster, implemented with the JDK's {@code keytool}. The CA's key is the cluster's secret, and each host uses that key to issue its own certificate.
+ * The private certificate authority (CA) of a cluster, implemented with the JDK's {@code keytool}.
+ * The CA's key is the cluster's secret, and each host uses that key to issue its own certificate.
+ *
  * @param keyStore a PKCS#12 key store with the CA's key and certificate, in Base64
  */
 record CertificateAuthority(String keyStore) {
   /**
-   * The fixed key store password, which the PKCS#12 format requires. File permissions provide the actual protection.
+   * The fixed key store password, which the PKCS#12 format requires. File permissions provide the
+   * actual protection.
    */
   private static final String PASSWORD = "mirrorctl";
 
@@ -77,14 +80,16 @@ record CertificateAuthority(String keyStore) {
   }
 
   /**
-   * Derives a hexadecimal string from the CA's key for the given purpose. The result is the same on all hosts and reveals nothing about the key.
+   * Derives a hexadecimal string from the CA's key for the given purpose. The result is the same on
+   * all hosts and reveals nothing about the key.
    */
   String derive(String purpose) {
     return Hashing.hmacSha256(keyStore.getBytes(UTF_8)).hashString(purpose, UTF_8).toString();
   }
 
   /**
-   * Adds a key pair to a key store. The certificate is valid for 200 years from 1970, so that it works with wrong clocks and never expires in practice.
+   * Adds a key pair to a key store. The certificate is valid for 200 years from 1970, so that it
+   * works with wrong clocks and never expires in practice.
    */
   private static String generate(String store, String... options) throws IOException {
     Path directory = Files.createTempDirectory("mirrorctl-ca");

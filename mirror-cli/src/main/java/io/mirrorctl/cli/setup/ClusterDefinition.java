@@ -5,8 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.core.block.SmallFile;
-import io.mirrorctl.core.format.SetName;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -25,6 +25,7 @@ import java.util.stream.IntStream;
 
 /**
  * The contents of the cluster file, which the operator copies to each joining host.
+ *
  * @param revision increases with each change of the host list
  * @param tls whether NBD connections use TLS. The cluster's own ZooKeeper ensemble always uses TLS.
  * @param zookeeper the servers of an existing ensemble, if the cluster does not run its own
@@ -43,7 +44,7 @@ record ClusterDefinition(
     checkArgument(
         name.matches("[A-Za-z0-9][A-Za-z0-9._-]*"),
         "the cluster name may contain only letters, digits and ._-, and must begin with a letter or digit");
-    Optional<String> objection = SetName.clusterValidationError(name);
+    Optional<String> objection = SuperblockArrayName.clusterValidationError(name);
     checkArgument(objection.isEmpty(), "%s", objection.orElse(""));
     hosts = List.copyOf(hosts);
     requireNonNull(authority);
@@ -62,7 +63,8 @@ record ClusterDefinition(
   static ClusterDefinition read(Path file) throws CommandException {
     try {
       var cluster =
-          VersionedJson.decode(new String(SmallFile.read(file), UTF_8), ClusterDefinition.class);
+          VersionedJson.decode(
+              new String(SizeLimitedFileIo.read(file), UTF_8), ClusterDefinition.class);
       var _ = cluster.authority().certificate();
       return cluster;
     } catch (IOException e) {
@@ -90,7 +92,8 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns whether this definition may replace another definition of the same cluster, because the other one is older or has the same settings.
+   * Returns whether this definition may replace another definition of the same cluster, because the
+   * other one is older or has the same settings.
    */
   boolean supersedes(ClusterDefinition other) {
     return name.equals(other.name)
@@ -105,7 +108,9 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns a copy with a new host list. Remaining hosts keep their ZooKeeper IDs, and each free ID goes to the first host without an ID. The set of IDs never changes, so old and new majorities always overlap.
+   * Returns a copy with a new host list. Remaining hosts keep their ZooKeeper IDs, and each free ID
+   * goes to the first host without an ID. The set of IDs never changes, so old and new majorities
+   * always overlap.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);

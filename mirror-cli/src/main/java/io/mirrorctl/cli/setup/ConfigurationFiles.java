@@ -2,8 +2,8 @@ package io.mirrorctl.cli.setup;
 
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.cli.host.UnitText;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.inventory.VersionedJson;
 import java.io.IOException;
@@ -17,7 +17,8 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A generator for the configuration files of a host and the list of systemd units that use those files.
+ * A generator for the configuration files of a host and the list of systemd units that use those
+ * files.
  */
 final class ConfigurationFiles {
   static final String NODE_UNIT = "mirrorctl@node.service";
@@ -139,12 +140,13 @@ final class ConfigurationFiles {
     }
     commands.add(
         Stream.concat(Stream.of("mirrorctl", "serve-disk", disk.path()), options.stream())
-            .map(ShellWord::of)
+            .map(ShellQuoter::of)
             .collect(joining(" ")));
     addService(
         "mirrorctl-disk@%s.service".formatted(disk.name()),
         "/etc/mirrorctl/disk-%s.env".formatted(disk.name()),
-        UnitText.variable("DISK", disk.path()) + UnitText.arguments("OPTIONS", options));
+        SystemdUnitEscaper.variable("DISK", disk.path())
+            + SystemdUnitEscaper.arguments("OPTIONS", options));
   }
 
   private void addNode() {

@@ -12,6 +12,7 @@ import java.util.TreeSet;
 
 /**
  * The settings from which the configuration files of a host are generated.
+ *
  * @param name the name of the node
  * @param identity the host's private key and certificate, or an empty string outside a cluster
  * @param witness whether the host runs only ZooKeeper

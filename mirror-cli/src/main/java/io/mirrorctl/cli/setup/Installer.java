@@ -7,7 +7,7 @@ import com.google.common.collect.Iterables;
 import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -25,14 +25,17 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The installer that brings the files and systemd units of a host to the desired state. All conflicts are detected before the first change. The state is recorded before any service starts, so that repeating the command completes an interrupted run.
+ * The installer that brings the files and systemd units of a host to the desired state. All
+ * conflicts are detected before the first change. The state is recorded before any service starts,
+ * so that repeating the command completes an interrupted run.
  */
 final class Installer {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
   private static final String START_TIMEOUT = "5m";
 
   /**
-   * An installation step that is performed, or that a dry run would perform. A step with the action "run" is a command that the operator must run manually.
+   * An installation step that is performed, or that a dry run would perform. A step with the action
+   * "run" is a command that the operator must run manually.
    */
   record Step(String action, String target) {}
 
@@ -93,7 +96,7 @@ final class Installer {
   void uninstall() throws IOException {
     removeExcept(List.of(), Set.of());
     if (!dryRun) {
-      SmallFile.delete(host.path(HostSystem.SETUP_STATE));
+      SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
     }
   }
 
@@ -136,7 +139,8 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file that setup may overwrite. The operator may have copied the file for {@code --join} directly to its final location.
+   * Returns whether the file is a copy of the cluster file that setup may overwrite. The operator
+   * may have copied the file for {@code --join} directly to its final location.
    */
   private boolean isCopyOfClusterFile(String file, HostSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -216,7 +220,7 @@ final class Installer {
         if (file.getValue().isPresent()) {
           host.write(file.getKey(), file.getValue().get());
         } else {
-          SmallFile.delete(host.path(file.getKey()));
+          SizeLimitedFileIo.delete(host.path(file.getKey()));
         }
       }
       throw e;
@@ -236,7 +240,7 @@ final class Installer {
         boolean edited = !current.get().equals(generated.get(file));
         steps.accept(new Step(edited ? "keep" : "delete", file));
         if (!edited && !dryRun) {
-          SmallFile.delete(host.path(file));
+          SizeLimitedFileIo.delete(host.path(file));
         }
       }
     }

@@ -50,13 +50,13 @@ public final class SetupCommand extends Subcommand {
   @Mixin private DryRunOption dryRun;
 
   private final HostSystem host;
-  private final Network network;
+  private final HostNetwork network;
 
   SetupCommand() {
-    this(HostSystem.local(), new Network.Sockets());
+    this(HostSystem.local(), new HostNetwork.Sockets());
   }
 
-  SetupCommand(HostSystem host, Network network) {
+  SetupCommand(HostSystem host, HostNetwork network) {
     this.host = host;
     this.network = network;
   }
@@ -124,7 +124,7 @@ public final class SetupCommand extends Subcommand {
             .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
         "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk");
     if (previous.isPresent()) {
-      var guard = new RemovalGuard(host, network, node());
+      var guard = new ServiceRemovalGuard(host, network, node());
       guard.checkNoAttachments();
       guard.checkUnused(previous.get(), previous.get().disks());
       installer.uninstall();
@@ -142,7 +142,7 @@ public final class SetupCommand extends Subcommand {
     if (previous.isPresent()) {
       List<HostSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());
-      new RemovalGuard(host, network, node()).checkUnused(previous.get(), removed);
+      new ServiceRemovalGuard(host, network, node()).checkUnused(previous.get(), removed);
     } else if (isNodeRunning()) {
       throw new CommandException(
           ExitCode.PROTECTED,

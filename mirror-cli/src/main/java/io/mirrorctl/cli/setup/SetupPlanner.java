@@ -4,13 +4,13 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.base.Splitter;
 import com.google.common.collect.Sets;
-import io.mirrorctl.core.block.ShellWord;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DeviceNames;
-import io.mirrorctl.node.daemon.disks.Disks;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -20,10 +20,13 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The planner that validates the options of {@code setup} against the host and computes the desired settings. The planner does not modify the host. Invalid options cause an {@link IllegalArgumentException}.
+ * The planner that validates the options of {@code setup} against the host and computes the desired
+ * settings. The planner does not modify the host. Invalid options cause an {@link
+ * IllegalArgumentException}.
+ *
  * @param previous the settings of the last run
  */
-record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Network network) {
+record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostNetwork network) {
   HostSettings plan(String hostName) throws IOException {
     checkArgument(
         options.cluster.isEmpty() || options.join.isEmpty(),
@@ -74,7 +77,8 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Netwo
   }
 
   /**
-   * Returns the newer of two cluster definitions: this host's own, and the one in the file given with {@code --join}.
+   * Returns the newer of two cluster definitions: this host's own, and the one in the file given
+   * with {@code --join}.
    */
   private Optional<ClusterDefinition> knownCluster() throws IOException {
     Optional<ClusterDefinition> own = previous.flatMap(HostSettings::cluster);
@@ -258,13 +262,13 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Netwo
   }
 
   private static void checkUnused(Path path) throws IOException {
-    try (OpenDisks open = OpenDisks.toOverwrite(Disks.DEFAULT, List.of(path.toString()))) {
-      Optional<String> contents = ForeignData.findBesideArrays(open.devices().getFirst());
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(DiskOpener.DEFAULT, List.of(path.toString()))) {
+      Optional<String> contents = ExistingDataDetector.findBesideArrays(open.devices().getFirst());
       if (contents.isPresent()) {
         throw new CommandException(
             ExitCode.PROTECTED,
             "%s holds %s; choose a blank disk. To destroy the data on a block device, run blkdiscard --force --zeroout %s"
-                .formatted(path, contents.get(), ShellWord.of(path.toString())));
+                .formatted(path, contents.get(), ShellQuoter.of(path.toString())));
       }
     }
   }

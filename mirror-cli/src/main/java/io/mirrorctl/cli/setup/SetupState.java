@@ -12,6 +12,7 @@ import java.util.Optional;
 
 /**
  * The record of the last run of {@code setup}. No service reads this record.
+ *
  * @param files the generated text of each file, which is used to detect later edits
  * @param units the enabled units, in the order in which they start
  * @param pendingRestarts the units that have not been restarted since their files changed

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.command.NodeRig;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -18,7 +18,7 @@ class FileSystemCreationTest {
 
   @Test
   void onlyABlankDeviceIsFormatted() throws IOException {
-    HostNeeds.requirePrograms("mkfs.ext4", "mkfs.ext2", "blkid");
+    HostPrerequisites.requirePrograms("mkfs.ext4", "mkfs.ext2", "blkid");
     Path device = Files.write(directory.resolve("device"), new byte[8 << 20]);
     List<String> notes = new ArrayList<>();
     var ext4 = new FileSystemCreation("ext4");

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import java.io.IOException;
@@ -36,7 +36,7 @@ class ArbiterTest {
   }
 
   private static ConditionFactory soon() {
-    return Awaitility.await().atMost(GiveUp.AFTER);
+    return Awaitility.await().atMost(TestTimeout.AFTER);
   }
 
   private static JsonNode nodes(CommandRig node) {

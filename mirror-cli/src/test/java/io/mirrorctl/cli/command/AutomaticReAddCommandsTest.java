@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -32,10 +32,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/**
- * Tests disks that return to a standalone node, or are replaced at the same address.
- */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+/** Tests disks that return to a standalone node, or are replaced at the same address. */
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class AutomaticReAddCommandsTest {
   @TempDir Path directory;
   private Path a;
@@ -86,7 +84,7 @@ class AutomaticReAddCommandsTest {
 
   private void awaitDetail(String text) {
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> assertThat(run("detail", "m").out()).contains(text));
   }
 
@@ -100,7 +98,7 @@ class AutomaticReAddCommandsTest {
   void aDiskThatWasMissingAtTheStartReturnsAndReAddStillSucceeds() throws Exception {
     startWithoutB();
     Files.move(hidden, b);
-    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
+    Awaitility.await().atMost(TestTimeout.AFTER).until(() -> run("status").out().contains("[2/2]"));
     done("re-add", "m", b, "--wait");
   }
 
@@ -115,14 +113,14 @@ class AutomaticReAddCommandsTest {
     stop();
     start();
     done("assemble", "m", a, b);
-    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
+    Awaitility.await().atMost(TestTimeout.AFTER).until(() -> run("status").out().contains("[2/2]"));
   }
 
   @Test
   void failCancelsTheReturnOfAMissingDisk() throws Exception {
     done("assemble", "m", a, b);
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
     done("stop", "m");
     startWithoutB();
@@ -138,7 +136,7 @@ class AutomaticReAddCommandsTest {
   void aDiskThatTheOperatorLeftOutStaysOut() {
     done("assemble", "m", a, b);
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
     done("stop", "m");
     done("assemble", "m", a, "--run");
@@ -151,7 +149,7 @@ class AutomaticReAddCommandsTest {
     done("assemble", "m", a, b);
     UUID uuid = MdUuid.parse(run("detail", "m", "--json").json().get("uuid").asString());
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() ->
             Files.exists(directory.resolve("state/n.json.failures").resolve(uuid.toString())));
     done("stop", "m");

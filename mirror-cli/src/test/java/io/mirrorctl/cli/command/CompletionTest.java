@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -37,7 +37,7 @@ class CompletionTest {
 
   /** Returns the completions that bash would offer with the cursor at the end of the last word. */
   private List<String> complete(String... words) throws IOException, InterruptedException {
-    HostNeeds.requirePrograms(BASH.toString());
+    HostPrerequisites.requirePrograms(BASH.toString());
     Path program = directory.resolve("mirrorctl");
     Files.writeString(program, program());
     Files.setPosixFilePermissions(program, PosixFilePermissions.fromString("rwx------"));

@@ -4,8 +4,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.BufferedReader;
 import java.io.Closeable;
@@ -21,7 +21,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests what operators see and can do while a real initiator, QEMU's, uses a LUN. */
 @Tag("slow")
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ConnectedInitiatorTest {
   private static final String DISKS = "iqn.2026-01.com.example:disks";
   private static final String HOST = "iqn.2026-01.com.example:host";
@@ -30,8 +30,8 @@ class ConnectedInitiatorTest {
 
   @BeforeAll
   static void needsQemu() throws IOException {
-    HostNeeds.requirePrograms("qemu-io");
-    HostNeeds.requireQemuWithIscsi();
+    HostPrerequisites.requirePrograms("qemu-io");
+    HostPrerequisites.requireQemuWithIscsi();
   }
 
   /** Starts a program that keeps its session open until it is told to exit. */

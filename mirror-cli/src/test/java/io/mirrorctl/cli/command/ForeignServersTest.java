@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import java.io.IOException;
@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests members on NBD servers that do not guarantee that all nodes see the same data. */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ForeignServersTest {
   private static final Pattern ADVICE = Pattern.compile("name the disk '([^']+)'");
 
@@ -65,7 +65,7 @@ class ForeignServersTest {
               .inheritIO()
               .start());
     } catch (IOException e) {
-      throw HostNeeds.unmet(e.getMessage());
+      throw HostPrerequisites.unmet(e.getMessage());
     }
     while (true) {
       try {

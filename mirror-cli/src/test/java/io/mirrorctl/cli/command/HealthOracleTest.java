@@ -8,8 +8,8 @@ import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.AppenderBase;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -50,7 +50,8 @@ import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 
 /**
- * Tests the health report against what a client experiences. If the client has received an error or has waited 10 seconds, the health must be critical and must name the cause.
+ * Tests the health report against what a client experiences. If the client has received an error or
+ * has waited 10 seconds, the health must be critical and must name the cause.
  */
 @Tag("slow")
 class HealthOracleTest {
@@ -126,7 +127,7 @@ class HealthOracleTest {
     Future<Boolean> write = stalledWrite(node);
     assertCritical(node, disks.get(1));
     node.applyRemedy(ProblemCode.DISK_UNRESPONSIVE, disks.get(1));
-    assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
 
     disks.get(0).failRequests();
     BlockDevice client = node.node().device("m");
@@ -151,7 +152,7 @@ class HealthOracleTest {
     disks.get(1).failRequests();
     assertThat(write(node)).isTrue();
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
             assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, disks.get(1)).advice())
                 .contains("not re-added automatically"));
@@ -169,7 +170,7 @@ class HealthOracleTest {
     HealthRig node = start(NodeConfig.of("n1"));
     node.succeed("assemble", "m", disks.get(0), disks.get(1));
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> {
           for (Path disk : disks) {
             NodeRig.overwrite(disk, 4096, "\0\0\0\0");
@@ -198,7 +199,9 @@ class HealthOracleTest {
         .contains("may be outdated")
         .doesNotContain("mirrorctl fail");
     assertThat(node.run("why").out()).doesNotContain("mirrorctl fail");
-    await().atMost(GiveUp.AFTER).until(() -> node.run("status").out().startsWith("m : halted"));
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> node.run("status").out().startsWith("m : halted"));
     assertStatusIsPrompt(node);
 
     disks.forEach(UnreliableDisk::recover);
@@ -208,7 +211,8 @@ class HealthOracleTest {
   }
 
   /**
-   * Asserts that the status command responds promptly. The median tolerates a pause of the machine, but not a status command that waits for a timeout.
+   * Asserts that the status command responds promptly. The median tolerates a pause of the machine,
+   * but not a status command that waits for a timeout.
    */
   private static void assertStatusIsPrompt(HealthRig node) {
     long[] millis = new long[5];
@@ -311,11 +315,13 @@ class HealthOracleTest {
     start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
     NodeConfig second = NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper));
     start(second).node().kill();
-    await().atMost(GiveUp.AFTER).untilAsserted(() -> assertThat(lines).contains(shown.getFirst()));
+    await()
+        .atMost(TestTimeout.AFTER)
+        .untilAsserted(() -> assertThat(lines).contains(shown.getFirst()));
     lines.clear();
     start(second);
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> assertThat(lines).containsAll(shown.subList(1, shown.size())));
   }
 

@@ -3,8 +3,8 @@ package io.mirrorctl.cli.command;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.Certificates;
@@ -32,7 +32,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Tests the remedies of problems. Each command that a problem prints is run as printed, and must resolve the problem.
+ * Tests the remedies of problems. Each command that a problem prints is run as printed, and must
+ * resolve the problem.
  */
 class HealthRemediesTest {
   @TempDir Path directory;
@@ -178,7 +179,7 @@ class HealthRemediesTest {
       node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "shutdown");
     }
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
             assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "shutdown").advice())
                 .contains("re-added automatically when it responds again"));
@@ -207,7 +208,7 @@ class HealthRemediesTest {
       node.awaitProblem(ProblemCode.ATTACHMENT_STALLED, "It is waiting.");
       assertThat(node.run("status", "--test").code()).isOne();
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> events.stream().anyMatch(EventKind.PROBLEM_CRITICAL::matches));
     }
     rig.node().watchAttachments(List::of);
@@ -226,7 +227,7 @@ class HealthRemediesTest {
         Manual.block("monitoring.md", "[array-degraded] since")
             .replace("nbd://10.0.0.2:10810/", servedUrl());
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
             assertThat(withoutDetails(node.run("status").out())).startsWith(withoutDetails(shown)));
   }

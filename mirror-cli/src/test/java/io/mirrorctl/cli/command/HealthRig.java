@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
@@ -43,7 +43,7 @@ record HealthRig(Node node, Path directory) {
   @CanIgnoreReturnValue
   Problem awaitProblem(ProblemCode code, Object cause) throws IOException {
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> {
           assertThat(health().problems()).anyMatch(code::matches);
           Problem problem = find(code).orElseThrow(AssertionError::new);
@@ -86,7 +86,7 @@ record HealthRig(Node node, Path directory) {
             .map(word -> word.group(1) == null ? word.group() : word.group(1))
             .map(word -> word.equals("NEW") ? empty : word)
             .toArray());
-    await().atMost(GiveUp.AFTER).untilAsserted(() -> assertThat(find(code)).isEmpty());
+    await().atMost(TestTimeout.AFTER).untilAsserted(() -> assertThat(find(code)).isEmpty());
   }
 
   Path emptyDisk() throws IOException {
@@ -99,7 +99,7 @@ record HealthRig(Node node, Path directory) {
 
   void awaitHealthy() {
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> {
           assertThat(health().problems()).isEmpty();
           assertThat(get("/health")).isEqualTo("ok\n");

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.Manual.Block;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.io.StringReader;
 import java.nio.file.Files;
@@ -38,7 +38,7 @@ class ManualFilesTest {
 
   @BeforeAll
   static void makeCertificates() throws Exception {
-    HostNeeds.requirePrograms("openssl");
+    HostPrerequisites.requirePrograms("openssl");
     assertThat(shell(Manual.block("security.md", "-subj /CN=storage"), etc, Map.of())).isZero();
     Path secret = Files.writeString(etc.resolve("host2.secret"), "sixteen-letters!");
     Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
@@ -156,7 +156,7 @@ class ManualFilesTest {
 
   @Test
   void prometheusAcceptsItsFile() throws Exception {
-    HostNeeds.requirePrograms("promtool");
+    HostPrerequisites.requirePrograms("promtool");
     Files.writeString(directory.resolve("p.yml"), Manual.block("monitoring.md", "scrape_configs"));
     Files.copy(
         Path.of("../packaging/prometheus/alerts.yml"), directory.resolve("prometheus-alerts.yml"));

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Splitter;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -49,7 +49,7 @@ class MembersAtRiskTest {
         }
         rig.node().device("m").write(0, ByteBuffer.wrap(data));
 
-        await().atMost(GiveUp.AFTER).until(() -> alerts(events).size() == 3);
+        await().atMost(TestTimeout.AFTER).until(() -> alerts(events).size() == 3);
         assertReported(rig, alerts(events));
         assertThat(
                 Http.value(

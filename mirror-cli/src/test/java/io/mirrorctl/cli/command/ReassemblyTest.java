@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -61,7 +61,7 @@ class ReassemblyTest {
   }
 
   private static ConditionFactory soon() {
-    return Awaitility.await().atMost(GiveUp.AFTER);
+    return Awaitility.await().atMost(TestTimeout.AFTER);
   }
 
   /** Ejects the node while it has no path to disk A and disk B is marked faulty. */

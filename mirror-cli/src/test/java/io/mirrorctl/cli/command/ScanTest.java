@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.MdUuid;
@@ -176,7 +176,7 @@ class ScanTest {
         .contains("vol is not in use yet", "stop vol", "1 of 2 members are missing");
     Files.move(directory.resolve("a-1.away"), directory.resolve("a-1.img"));
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> assertThat(running()).containsExactly("b", "vol"));
     assertThat(run("detail", "vol").code()).isZero();
   }
@@ -215,13 +215,13 @@ class ScanTest {
             "the array starts with the available disks 30 s after the node starts");
     Files.move(away, directory.resolve("a-1.img"));
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> assertThat(running()).containsExactly("vol"));
     assertThat(run("detail", "vol", "--json").json().get("state").asString()).isEqualTo("clean");
 
     nanosAhead.set(TimeUnit.SECONDS.toNanos(30));
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .untilAsserted(() -> assertThat(running()).containsExactly("lame", "vol"));
     assertThat(run("detail", "lame", "--json").json().get("state").asString())
         .isEqualTo("degraded");

@@ -13,7 +13,8 @@ import java.util.TreeMap;
 import java.util.stream.Stream;
 
 /**
- * A simulated systemd host in a directory. Program invocations are recorded instead of executed, and the states of units are tracked.
+ * A simulated systemd host in a directory. Program invocations are recorded instead of executed,
+ * and the states of units are tracked.
  */
 public final class FakeSystemd {
   public final HostSystem host;

@@ -35,7 +35,7 @@ class SetupCommandTest {
   private final Set<String> listening = new HashSet<>();
 
   /** The host hN, whose address is 192.0.2.N. */
-  private final class Machine implements Network {
+  private final class Machine implements HostNetwork {
     final int number;
     final FakeSystemd system;
 

@@ -23,7 +23,7 @@ class SoakClusterTest {
     nameless.kill();
     try (var cluster = new SoakCluster(directory, Env.system())) {
       assertThatThrownBy(() -> cluster.restart(nameless))
-          .isInstanceOf(Violation.class)
+          .isInstanceOf(GuaranteeViolation.class)
           .hasMessageContaining("Missing required option: '--name=NAME'");
     }
   }

@@ -5,7 +5,8 @@ import io.mirrorctl.node.answer.ByteSize;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A progress display for work that is measured in bytes, which also shows the speed and the remaining time.
+ * A progress display for work that is measured in bytes, which also shows the speed and the
+ * remaining time.
  *
  * <p>Threading: one thread at a time.
  */

@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.nio.file.Files;
@@ -25,7 +25,7 @@ import java.util.Map;
  * @param colours whether standard output uses colours
  */
 public record Console(
-    PrintWriter out, PrintWriter err, Format format, boolean terminal, boolean colours) {
+    PrintWriter out, PrintWriter err, ReportFormat format, boolean terminal, boolean colours) {
   private static final String PREFIX = "mirrorctl: ";
 
   /** Returns whether this process's standard error is a terminal. */
@@ -69,7 +69,7 @@ public record Console(
    *
    * @throws CommandException if the pipe is closed or the disk is full
    */
-  public void checkOut() throws CommandException {
+  public void checkOutputWritten() throws CommandException {
     if (out.checkError()) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -79,11 +79,12 @@ public record Console(
 
   /** Returns whether reports are printed in human-readable form. */
   public boolean isHumanReadable() {
-    return format == Format.TEXT;
+    return format == ReportFormat.TEXT;
   }
 
   /**
-   * Returns a progress display for a long operation. The caller must close the display when the operation ends.
+   * Returns a progress display for a long operation. The caller must close the display when the
+   * operation ends.
    */
   public Progress progress(Env env) {
     return new Progress(err, terminal, env.ticker());
@@ -97,7 +98,7 @@ public record Console(
   /** Prints a note, which is not part of the result, on standard error. */
   @FormatMethod
   public void note(@FormatString String text, Object... arguments) {
-    err.println(PREFIX + "note: " + PlainText.of(text.formatted(arguments)));
+    err.println(PREFIX + "note: " + TerminalTextEscaper.of(text.formatted(arguments)));
     err.flush();
   }
 

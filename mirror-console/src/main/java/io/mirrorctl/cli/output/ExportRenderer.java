@@ -1,13 +1,15 @@
 package io.mirrorctl.cli.output;
 
 import com.google.common.base.CaseFormat;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.util.List;
 import java.util.Locale;
 import java.util.regex.Pattern;
 
 /**
- * A renderer that prints reports as shell variables. Keys are joined by underscores, and list elements are numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty variable.
+ * A renderer that prints reports as shell variables. Keys are joined by underscores, and list
+ * elements are numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty
+ * variable.
  */
 final class ExportRenderer {
   private static final Pattern NEEDS_NO_QUOTES = Pattern.compile("[A-Za-z0-9_./:@%+,=-]*");
@@ -64,7 +66,7 @@ final class ExportRenderer {
   }
 
   private static String quoted(Object value) {
-    String text = value == null ? "" : PlainText.of(value.toString());
+    String text = value == null ? "" : TerminalTextEscaper.of(value.toString());
     return NEEDS_NO_QUOTES.matcher(text).matches() ? text : "'" + text.replace("'", "'\\''") + "'";
   }
 }

@@ -7,9 +7,7 @@ import tools.jackson.databind.node.ArrayNode;
 import tools.jackson.databind.node.JsonNodeFactory;
 import tools.jackson.databind.node.ObjectNode;
 
-/**
- * A renderer that prints reports as JSON.
- */
+/** A renderer that prints reports as JSON. */
 final class JsonRenderer {
   private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
 

@@ -1,12 +1,14 @@
 package io.mirrorctl.cli.output;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.io.PrintWriter;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A display of the progress of a long operation. On a terminal, the display redraws a bar on one line; otherwise it prints one line for every ten percent. Operations that take less than 2 s show nothing.
+ * A display of the progress of a long operation. On a terminal, the display redraws a bar on one
+ * line; otherwise it prints one line for every ten percent. Operations that take less than 2 s show
+ * nothing.
  *
  * <p>Threading: one thread at a time.
  */
@@ -59,7 +61,7 @@ public final class Progress implements AutoCloseable {
       return;
     }
     if (terminal) {
-      latest = bar(percent) + PlainText.of("%s, %s".formatted(task, more));
+      latest = bar(percent) + TerminalTextEscaper.of("%s, %s".formatted(task, more));
       if (shown.isEmpty() || ticker.read() - shownAt >= REDRAW_NANOS) {
         draw();
       }
@@ -72,7 +74,7 @@ public final class Progress implements AutoCloseable {
     }
     if (tenth > lastTenth) {
       lastTenth = tenth;
-      to.println(PlainText.of("%s: %d %%, %s".formatted(task, 10 * tenth, more)));
+      to.println(TerminalTextEscaper.of("%s: %d %%, %s".formatted(task, 10 * tenth, more)));
       to.flush();
     }
   }

@@ -12,9 +12,13 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The result of a command, independent of its output format. Each part has a key for machine-readable output, a label for human-readable output, or both. A part without a key is omitted from machine-readable output, and a part without a label is omitted from human-readable output.
+ * The result of a command, independent of its output format. Each part has a key for
+ * machine-readable output, a label for human-readable output, or both. A part without a key is
+ * omitted from machine-readable output, and a part without a label is omitted from human-readable
+ * output.
  *
  * <p>Threading: immutable.
+ *
  * @param parts the parts in the order in which they are printed
  */
 public record Report(ImmutableList<Part> parts) {
@@ -50,7 +54,7 @@ public record Report(ImmutableList<Part> parts) {
   }
 
   /** A line of text that appears only in human-readable output. */
-  public record Line(String text, Tone tone) implements Part {
+  public record Line(String text, OutputSeverity tone) implements Part {
     @Override
     public String key() {
       return "";
@@ -78,7 +82,8 @@ public record Report(ImmutableList<Part> parts) {
   }
 
   /**
-   * A builder that collects the parts of a {@link Report}. A field's value may be an {@code Optional}, which becomes null if it is empty.
+   * A builder that collects the parts of a {@link Report}. A field's value may be an {@code
+   * Optional}, which becomes null if it is empty.
    */
   public static final class Builder {
     private final ImmutableList.Builder<Part> parts = ImmutableList.builder();
@@ -123,12 +128,12 @@ public record Report(ImmutableList<Part> parts) {
     /** Adds a line for human-readable output only. */
     @CanIgnoreReturnValue
     public Builder line(String text) {
-      return line(text, Tone.PLAIN);
+      return line(text, OutputSeverity.PLAIN);
     }
 
     /** Adds a line that is coloured if the output supports colours. */
     @CanIgnoreReturnValue
-    public Builder line(String text, Tone tone) {
+    public Builder line(String text, OutputSeverity tone) {
       parts.add(new Line(text, tone));
       return this;
     }
@@ -147,7 +152,8 @@ public record Report(ImmutableList<Part> parts) {
     }
 
     /**
-     * Adds a nested report for machine-readable output only. If the report is absent, the key gets the value null.
+     * Adds a nested report for machine-readable output only. If the report is absent, the key gets
+     * the value null.
      */
     @CanIgnoreReturnValue
     public Builder group(String key, Optional<Report> report) {

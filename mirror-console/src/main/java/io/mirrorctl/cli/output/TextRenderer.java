@@ -1,11 +1,12 @@
 package io.mirrorctl.cli.output;
 
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A renderer that prints reports as human-readable text, with labels right-aligned before a colon as in mdadm.
+ * A renderer that prints reports as human-readable text, with labels right-aligned before a colon
+ * as in mdadm.
  */
 final class TextRenderer {
   private static final String INDENT = "  ";
@@ -84,7 +85,8 @@ final class TextRenderer {
       if (lines.isEmpty()) {
         lines.add(visible(row).stream().map(Report.Field::label).toList());
       }
-      lines.add(visible(row).stream().map(Report.Field::text).map(PlainText::of).toList());
+      lines.add(
+          visible(row).stream().map(Report.Field::text).map(TerminalTextEscaper::of).toList());
     }
     for (List<String> cells : lines) {
       var text = new StringBuilder();
@@ -116,11 +118,11 @@ final class TextRenderer {
   }
 
   private void line(String indent, String text) {
-    line(indent, text, Tone.PLAIN);
+    line(indent, text, OutputSeverity.PLAIN);
   }
 
-  private void line(String indent, String text, Tone tone) {
-    String plain = PlainText.of(text).stripTrailing();
+  private void line(String indent, String text, OutputSeverity tone) {
+    String plain = TerminalTextEscaper.of(text).stripTrailing();
     out.append(plain.isEmpty() ? "" : indent)
         .append(colours ? tone.paint(plain) : plain)
         .append('\n');

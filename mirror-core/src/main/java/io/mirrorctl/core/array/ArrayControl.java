@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -23,8 +23,11 @@ import java.util.UUID;
 public interface ArrayControl {
 
   /**
-   * Checks whether this node already has the disk that another node is adding or re-adding under the given member number. A result of true means that this node can reach the disk.
-   * @throws IOException if this node has the disk but cannot apply the change; the message gives the reason
+   * Checks whether this node already has the disk that another node is adding or re-adding under
+   * the given member number. A result of true means that this node can reach the disk.
+   *
+   * @throws IOException if this node has the disk but cannot apply the change; the message gives
+   *     the reason
    */
   boolean reach(int number, UUID device) throws IOException;
 
@@ -39,12 +42,15 @@ public interface ArrayControl {
   void attach(int number, UUID device, BlockDevice disk) throws IOException;
 
   /**
-   * Returns the name of a disk that could still be modified by outstanding requests from this node. This method also works after the array has been closed, because closing does not wait for failed disks.
+   * Returns the name of a disk that could still be modified by outstanding requests from this node.
+   * This method also works after the array has been closed, because closing does not wait for
+   * failed disks.
    */
   Optional<String> diskWithOutstandingRequests();
 
   /**
-   * Returns whether an outstanding request could still modify the given disk. If the disk is not a member on this node, the result is true whenever any request is outstanding.
+   * Returns whether an outstanding request could still modify the given disk. If the disk is not a
+   * member on this node, the result is true whenever any request is outstanding.
    */
   boolean mayChange(UUID device);
 
@@ -56,7 +62,9 @@ public interface ArrayControl {
   void prepareRemoval(int number) throws IOException;
 
   /**
-   * Prepares for a resize by another node, which {@link #settle} then applies. No write starts beyond the new end until the resize is applied or {@link #withdraw withdrawn}.
+   * Prepares for a resize by another node, which {@link #settle} then applies. No write starts
+   * beyond the new end until the resize is applied or {@link #withdraw withdrawn}.
+   *
    * @return the number of a member that is too small on this node, if there is one
    * @throws IOException if this node cannot apply the resize for another reason
    */
@@ -84,7 +92,7 @@ public interface ArrayControl {
   boolean isBack(int number);
 
   /** Returns the sessions of a member that is on a disk server. May be called from any thread. */
-  Optional<RemoteSessions> sessions(int number);
+  Optional<LostSessionRecovery> sessions(int number);
 
   /**
    * Returns whether requests are waiting for the member and the member is not responding. May be
@@ -96,7 +104,8 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that an abandoned write from this node could still modify. Only members that other nodes may rely on are included.
+   * Returns the numbers of the members that an abandoned write from this node could still modify.
+   * Only members that other nodes may rely on are included.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -110,13 +119,21 @@ public interface ArrayControl {
   void quiesce();
 
   /**
-   * Makes the clients' writes durable on an in-sync member, if any member is able to flush. This method also works while member I/O is stopped.
+   * Makes the clients' writes durable on an in-sync member, if any member is able to flush. This
+   * method also works while member I/O is stopped.
    */
   void flush();
 
   /**
-   * Pauses member I/O because another node is about to change the set of members. The pause works like {@link #quiesce}, but a single call of {@link #resume} ends it, however often this method was called. The first call does not wait for requests to a member that has failed on this node, so such requests may still be in flight. The node that makes the change calls again after deciding whether to keep that member. If the member is kept, the second call waits for its requests.
-   * @param failing the numbers of the members that are being failed, to which no more requests are sent
+   * Pauses member I/O because another node is about to change the set of members. The pause works
+   * like {@link #quiesce}, but a single call of {@link #resume} ends it, however often this method
+   * was called. The first call does not wait for requests to a member that has failed on this node,
+   * so such requests may still be in flight. The node that makes the change calls again after
+   * deciding whether to keep that member. If the member is kept, the second call waits for its
+   * requests.
+   *
+   * @param failing the numbers of the members that are being failed, to which no more requests are
+   *     sent
    * @param again whether the node that makes the change has received the previous response
    * @return this node's I/O state, which the membership change must take into account
    */
@@ -132,54 +149,74 @@ public interface ArrayControl {
   record Held(Set<Integer> failing, boolean missed) {}
 
   /**
-   * Applies a membership or size change that has become durable. This node reads the superblocks, adopts their state, and makes its own bitmap slot durable on any new members.
+   * Applies a membership or size change that has become durable. This node reads the superblocks,
+   * adopts their state, and makes its own bitmap slot durable on any new members.
+   *
    * @param events the event count in the superblocks
    * @throws IOException if this node cannot apply the change and must stop using the array
    */
   void settle(long events) throws IOException;
 
   /**
-   * Ends the I/O pause begun by {@link #hold}, after the membership change has been applied on all nodes. I/O resumes unless {@link #quiesce} has stopped it.
+   * Ends the I/O pause begun by {@link #hold}, after the membership change has been applied on all
+   * nodes. I/O resumes unless {@link #quiesce} has stopped it.
    */
   void resume();
 
   /**
-   * Recovers from the death of a node in the middle of a membership change. This method reads all superblocks, and writes the most recent state durably to all members with a higher event count. It must be called while I/O is paused on all nodes, between {@link #hold} and {@link #resume}.
+   * Recovers from the death of a node in the middle of a membership change. This method reads all
+   * superblocks, and writes the most recent state durably to all members with a higher event count.
+   * It must be called while I/O is paused on all nodes, between {@link #hold} and {@link #resume}.
+   *
    * @param failing the numbers of the members that any node has reported as failed locally
-   * @return the committed state, or empty if no other member is in sync, in which case nothing was changed
+   * @return the committed state, or empty if no other member is in sync, in which case nothing was
+   *     changed
    */
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
   /**
-   * Concludes the interrupted membership change after {@link #agree}, as {@link ClusterPort.SetChange#conclude} does.
+   * Concludes the interrupted membership change after {@link #agree}, as {@link
+   * ClusterPort.SetChange#conclude} does.
    */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
   /**
-   * Suspends writes to the ranges that the node of the given slot is about to copy. The new ranges replace that node's previous ranges. This method returns when no write to the new ranges is in flight.
+   * Suspends writes to the ranges that the node of the given slot is about to copy. The new ranges
+   * replace that node's previous ranges. This method returns when no write to the new ranges is in
+   * flight.
    */
   void suspend(int slot, List<SectorRange> windows);
 
   /**
-   * Takes over the bitmap of a slot whose node can no longer write. The bits are made durable in this node's own slot before they are cleared in the dead node's slot, and their chunks are marked as needing a resync. This method may be called concurrently with the other methods, and waits while a membership change is in progress.
+   * Takes over the bitmap of a slot whose node can no longer write. The bits are made durable in
+   * this node's own slot before they are cleared in the dead node's slot, and their chunks are
+   * marked as needing a resync. This method may be called concurrently with the other methods, and
+   * waits while a membership change is in progress.
    */
   void adopt(int slot) throws IOException;
 
   /**
-   * Completes the atomic write that a dead node had started. Must be called after {@link #adopt} for the dead node's slot, and while no node can start copying.
+   * Completes the atomic write that a dead node had started. Must be called after {@link #adopt}
+   * for the dead node's slot, and while no node can start copying.
+   *
    * @param gone the slots of all dead nodes, which no longer copy anything
-   * @throws IOException if the write cannot be completed now, for example because another node is copying that range
+   * @throws IOException if the write cannot be completed now, for example because another node is
+   *     copying that range
    */
   void finishWrite(int slot, Set<Integer> gone) throws IOException;
 
   /**
-   * Notifies the array that another node is about to start using it. The joining node must soon be able to verify that both nodes write to the same disks. This method returns immediately.
+   * Notifies the array that another node is about to start using it. The joining node must soon be
+   * able to verify that both nodes write to the same disks. This method returns immediately.
    */
   void expect();
 
   /**
-   * Rewrites this node's own bitmap slot durably on all members, because a late write may have overwritten the members' metadata. No node changes the set of members during the call.
-   * @param superblocks the slot of the node that must also rewrite the superblocks, without changing them
+   * Rewrites this node's own bitmap slot durably on all members, because a late write may have
+   * overwritten the members' metadata. No node changes the set of members during the call.
+   *
+   * @param superblocks the slot of the node that must also rewrite the superblocks, without
+   *     changing them
    * @throws IOException if the rewrite fails, in which case this node must stop using the array
    */
   void rewrite(int superblocks) throws IOException;

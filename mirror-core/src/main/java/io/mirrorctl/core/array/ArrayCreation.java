@@ -8,9 +8,9 @@ import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.internal.member.DiskCompatibility;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.EmptySlot;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
-import io.mirrorctl.core.array.internal.ownership.ClaimGuard;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
@@ -21,13 +21,13 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.core.format.OwnershipClaimArea;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockErasure;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Instant;
@@ -120,7 +120,8 @@ public final class ArrayCreation {
     }
 
     /**
-     * Returns a copy of this request with checksums enabled. The checksums occupy a thousandth of each disk.
+     * Returns a copy of this request with checksums enabled. The checksums occupy a thousandth of
+     * each disk.
      */
     public Request withChecksums(Checksums.Verify reads) {
       return new Request(
@@ -228,7 +229,7 @@ public final class ArrayCreation {
     for (BlockDevice disk : disks) {
       DiskCompatibility.checkLogicalBlockSize(disk, request.logicalBlockSize());
       checkEmpty(disk, request.force());
-      ClaimGuard.check(disk, env);
+      InUseDiskGuard.check(disk, env);
     }
     long smallest = disks.stream().mapToLong(ArrayCreation::sectors).min().orElseThrow();
     BlockDevice smallestDisk = smallestOf(disks, smallest);
@@ -289,7 +290,8 @@ public final class ArrayCreation {
   }
 
   /**
-   * Returns the largest sector size of all disks, in units of 512 bytes. The size of the array is a multiple of that sector size.
+   * Returns the largest sector size of all disks, in units of 512 bytes. The size of the array is a
+   * multiple of that sector size.
    */
   private static long unitSectors(List<BlockDevice> disks) {
     return disks.stream()
@@ -315,7 +317,7 @@ public final class ArrayCreation {
   }
 
   private static void checkEmpty(BlockDevice disk, boolean force) throws IOException {
-    Optional<String> foreign = ForeignData.find(disk);
+    Optional<String> foreign = ExistingDataDetector.find(disk);
     if (foreign.isPresent() && !force) {
       throw ArrayException.refused(
           "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
@@ -345,7 +347,7 @@ public final class ArrayCreation {
     // Use a single timestamp, because the members must agree on ctime.
     Instant now = env.wallClock().instant();
     for (int number = 0; number < disks.size(); number++) {
-      Superblocks.store(disks.get(number), superblock(number, now));
+      SuperblockWriter.store(disks.get(number), superblock(number, now));
     }
   }
 
@@ -389,10 +391,10 @@ public final class ArrayCreation {
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
-      EmptySlot.writeAll(disk, area.get(), header(layout), request.assumeClean());
+      BitmapSlotInitializer.writeAll(disk, area.get(), header(layout), request.assumeClean());
     }
-    Optional<ClaimArea> claims = layout.claimArea();
-    if (claims.isPresent() && ClaimArea.fits(disk)) {
+    Optional<OwnershipClaimArea> claims = layout.claimArea();
+    if (claims.isPresent() && OwnershipClaimArea.fits(disk)) {
       claims.get().clear(disk);
     }
     if (layout.bblogSize() > 0) {
@@ -408,7 +410,8 @@ public final class ArrayCreation {
   }
 
   /**
-   * Writes the checksum label. The checksum pages need no initialization, because on a new array they are all treated as not yet computed.
+   * Writes the checksum label. The checksum pages need no initialization, because on a new array
+   * they are all treated as not yet computed.
    */
   private void writeChecksumLabel(BlockDevice disk, MemberLayout layout, Checksums.Verify reads)
       throws IOException {
@@ -464,10 +467,10 @@ public final class ArrayCreation {
             .resyncOffset(request.assumeClean() ? Superblock.MAX_SECTOR : 0)
             .devRoles(roles());
     if (layout.bitmapKind() != BitmapKind.NONE) {
-      builder.with(Feature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
+      builder.with(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
     }
     if (layout.bitmapKind() == BitmapKind.CLUSTERED) {
-      builder.with(Feature.CLUSTERED);
+      builder.with(SuperblockFeature.CLUSTERED);
     }
     return builder.build();
   }

@@ -65,6 +65,7 @@ public sealed interface ArrayEvent {
 
   /**
    * The array's existing checksums are no longer valid.
+   *
    * @param reason a human-readable explanation, including whether the checksums will be recomputed
    */
   record ChecksumsVoid(String reason) implements ArrayEvent {}

@@ -3,21 +3,21 @@ package io.mirrorctl.core.array;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.array.internal.io.MemberWrite;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.NoteArea;
-import io.mirrorctl.core.format.NoteArea.Note;
+import io.mirrorctl.core.format.ArrayNoteArea;
+import io.mirrorctl.core.format.ArrayNoteArea.Note;
+import io.mirrorctl.core.format.OwnershipClaimArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -29,21 +29,26 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A short text, such as a LUN label, that the array's user stores on the member disks so that it moves with them. The note is also copied to disks that are added later. Linux and earlier releases do not modify the note.
+ * A short text, such as a LUN label, that the array's user stores on the member disks so that it
+ * moves with them. The note is also copied to disks that are added later. Linux and earlier
+ * releases do not modify the note.
  *
- * <p>The note can become obsolete if a program that does not maintain it uses the array. To detect such use, a clean stop seals the note by recording the array's event count in it. A different event count at the next assembly shows that such a program has used the array.
+ * <p>The note can become obsolete if a program that does not maintain it uses the array. To detect
+ * such use, a clean stop seals the note by recording the array's event count in it. A different
+ * event count at the next assembly shows that such a program has used the array.
  *
- * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on which of them writes the note.
+ * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on
+ * which of them writes the note.
  */
 public final class ArrayNote {
   private static final System.Logger LOG = System.getLogger(ArrayNote.class.getName());
 
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final UUID uuid;
   private final MemberChanges members;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final MetadataAreas areas;
-  private final ExpectedDisks expected;
+  private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
   private final ReentrantLock writing = new ReentrantLock();
@@ -56,12 +61,12 @@ public final class ArrayNote {
   private final long eventsAtAssembly;
 
   ArrayNote(
-      ArrayAccess access,
+      ArrayAccessMode access,
       UUID uuid,
       MemberChanges members,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       MetadataAreas areas,
-      ExpectedDisks expected,
+      DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env) {
     this.access = access;
@@ -84,7 +89,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Starts maintaining an existing note after assembly. If the note's seal matches the event count, the seal is removed, so that the note remains valid if this node crashes. A stale note stays stale until it is replaced.
+   * Starts maintaining an existing note after assembly. If the note's seal matches the event count,
+   * the seal is removed, so that the note remains valid if this node crashes. A stale note stays
+   * stale until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -113,14 +120,18 @@ public final class ArrayNote {
     try {
       Optional<Note> note = newest().note().filter(found -> !isStale(found));
       MemberSet set = members.current();
-      for (Leg leg : set.inSync()) {
-        Optional<NoteArea> area = area(leg.member());
+      for (MirrorLeg leg : set.inSync()) {
+        Optional<ArrayNoteArea> area = area(leg.member());
         if (note.isPresent() && area.isPresent()) {
           area.get().write(leg.member().device(), uuid, note.get().withSeal(set.events()));
         }
       }
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "{0}: cannot seal the LUN label: {1}", access.name(), e.getMessage());
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot mark the LUN label as current: {1}",
+          access.name(),
+          e.getMessage());
     } finally {
       writing.unlock();
     }
@@ -152,9 +163,9 @@ public final class ArrayNote {
   private Newest newest() throws IOException {
     List<Optional<Note>> all = new ArrayList<>();
     IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + access.name());
-    for (Leg leg : members.current().inSync()) {
+    for (MirrorLeg leg : members.current().inSync()) {
       try {
-        Optional<NoteArea> area = area(leg.member());
+        Optional<ArrayNoteArea> area = area(leg.member());
         if (area.isPresent()) {
           all.add(area.get().read(leg.member().device(), uuid));
         } else {
@@ -174,8 +185,10 @@ public final class ArrayNote {
 
   /**
    * Replaces the text of the note. The text is durable on all disks when this method returns.
+   *
    * @param text the new text, or an empty string to clear the note
-   * @return the sequence number of the note, or 0 if a disk has no room for the text, in which case the previous note is cleared
+   * @return the sequence number of the note, or 0 if a disk has no room for the text, in which case
+   *     the previous note is cleared
    */
   public long write(String text) throws IOException {
     return write(text, 0);
@@ -186,7 +199,7 @@ public final class ArrayNote {
     used = true;
     writing.lock();
     try {
-      boolean fits = text.getBytes(UTF_8).length <= NoteArea.MAX_TEXT_BYTES;
+      boolean fits = text.getBytes(UTF_8).length <= ArrayNoteArea.MAX_TEXT_BYTES;
       long number = newest().note().map(Note::number).orElse(0L) + 1;
       write(new Note(number, fits ? text : "", attributes, 0));
       return fits && hasRoom() ? number : 0;
@@ -207,7 +220,7 @@ public final class ArrayNote {
             () -> {},
             leg -> {
               expected.check(leg);
-              Optional<NoteArea> area = area(leg.member());
+              Optional<ArrayNoteArea> area = area(leg.member());
               if (area.isPresent()) {
                 area.get().write(leg.member().device(), uuid, note);
               }
@@ -243,13 +256,14 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. A write must call this method inside the I/O gate, because the area's location depends on the size of the bitmap, which may change.
+   * Returns the member's note area, if it has one. A write must call this method inside the I/O
+   * gate, because the area's location depends on the size of the bitmap, which may change.
    */
-  private Optional<NoteArea> area(Member member) {
+  private Optional<ArrayNoteArea> area(Member member) {
     Superblock own = member.superblock();
-    if (!ClaimArea.fits(member.device())) {
+    if (!OwnershipClaimArea.fits(member.device())) {
       return Optional.empty();
     }
-    return NoteArea.of(own, areas.slotSectors(own));
+    return ArrayNoteArea.of(own, areas.slotSectors(own));
   }
 }

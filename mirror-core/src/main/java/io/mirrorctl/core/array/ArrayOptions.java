@@ -7,13 +7,22 @@ import java.util.Optional;
 
 /**
  * The options with which an array is assembled and run.
+ *
  * @param readOnly whether to write nothing at all, neither data nor metadata
- * @param run whether to start the array even if some members listed in the most recent superblock are missing
- * @param force whether to override safety checks. With force, disks are used even if they may hold content that is newer than their superblocks, and that content is erased. A clustered array can be used on this node alone, in which case no other node may be using it. A shared array is used even if its members record another owner, provided that the owner is inactive.
+ * @param run whether to start the array even if some members listed in the most recent superblock
+ *     are missing
+ * @param force whether to override safety checks. With force, disks are used even if they may hold
+ *     content that is newer than their superblocks, and that content is erased. A clustered array
+ *     can be used on this node alone, in which case no other node may be using it. A shared array
+ *     is used even if its members record another owner, provided that the owner is inactive.
  * @param readPolicy the policy that selects the member for each read
  * @param maxReadErrors the number of read errors since assembly above which a member is failed
- * @param claimedBy the node name to store in the ownership record of a clustered array while this node uses the array alone. If a name is given, assembly is refused, even with force, while other nodes claim the array. If empty, no ownership record is written or checked. A shared array gets the name from its {@link ClusterPort}.
- * @param diskTimeout how long a member may be unresponsive before the array continues without it, as after an error; zero means no timeout. The array always waits for the last in-sync member.
+ * @param claimedBy the node name to store in the ownership record of a clustered array while this
+ *     node uses the array alone. If a name is given, assembly is refused, even with force, while
+ *     other nodes claim the array. If empty, no ownership record is written or checked. A shared
+ *     array gets the name from its {@link ClusterPort}.
+ * @param diskTimeout how long a member may be unresponsive before the array continues without it,
+ *     as after an error; zero means no timeout. The array always waits for the last in-sync member.
  */
 public record ArrayOptions(
     boolean readOnly,

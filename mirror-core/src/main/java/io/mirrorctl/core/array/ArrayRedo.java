@@ -1,13 +1,13 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import java.io.IOException;
 
 /** Reserves the end of an array for the redo area that atomic writes need, and releases it. */
 public final class ArrayRedo {
-  private final RedoReservation reservation;
+  private final RedoAreaReservation reservation;
 
-  ArrayRedo(RedoReservation reservation) {
+  ArrayRedo(RedoAreaReservation reservation) {
     this.reservation = reservation;
   }
 
@@ -16,7 +16,7 @@ public final class ArrayRedo {
    * progress.
    */
   public boolean isReserved() {
-    return reservation.isThere();
+    return reservation.isReserved();
   }
 
   /**
@@ -31,6 +31,7 @@ public final class ArrayRedo {
 
   /**
    * Releases the reserved space at the end of the array, which clients then see filled with zeros.
+   *
    * @throws IOException if other nodes are using the array, in which case nothing has changed
    */
   public void erase() throws IOException {

@@ -21,6 +21,7 @@ public sealed interface ArrayWait {
 
   /**
    * Writes are waiting because another node is copying their range.
+   *
    * @param slot the slot of the copying node
    * @param requests the number of waiting requests
    * @param millis the time since the first waiting request arrived
@@ -37,6 +38,7 @@ public sealed interface ArrayWait {
 
   /**
    * A member's disk is unreachable, and a different disk responds at the member's address.
+   *
    * @param found a human-readable description of the other disk's content
    */
   record OtherDisk(String disk, String found, long millis) implements ArrayWait {}

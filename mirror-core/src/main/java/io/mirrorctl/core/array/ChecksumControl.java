@@ -17,14 +17,19 @@ public interface ChecksumControl {
   boolean isEnabled();
 
   /**
-   * Returns the blocks that this node may have written, or is writing, since their checksums were stored.
+   * Returns the blocks that this node may have written, or is writing, since their checksums were
+   * stored.
+   *
    * @param first the number of the 4 KiB block that bit 0 of the result represents
    */
   BitSet writtenBlocks(long first, int count);
 
   /**
-   * Prepares for a change of the checksum settings. The change takes effect with the next superblock update.
-   * @param neededSectors the space that each member needs after the change, counted from the start of its data
+   * Prepares for a change of the checksum settings. The change takes effect with the next
+   * superblock update.
+   *
+   * @param neededSectors the space that each member needs after the change, counted from the start
+   *     of its data
    * @return the number of a member that is too small on this node, if any
    */
   OptionalInt prepareChange(long neededSectors) throws IOException;

@@ -7,7 +7,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The interface that turns the checksums of an array on and off, and reports their status. When members differ, checksums identify the correct copy; see docs/protocols/checksums.md.
+ * The interface that turns the checksums of an array on and off, and reports their status. When
+ * members differ, checksums identify the correct copy; see docs/protocols/checksums.md.
  *
  * <p>Threading: any thread.
  */
@@ -58,7 +59,8 @@ public final class Checksums {
   }
 
   /**
-   * Returns whether this node has marked any checksum pages as possibly out of date. If this node leaves, another node must take over those pages.
+   * Returns whether this node has marked any checksum pages as possibly out of date. If this node
+   * leaves, another node must take over those pages.
    */
   public boolean hasMarks() {
     return checksums.hasMarks();
@@ -75,7 +77,8 @@ public final class Checksums {
   }
 
   /**
-   * Enables checksums like {@link #turnOn(Verify)}, but with smaller checksum pages. This overload is for simulations of small arrays.
+   * Enables checksums like {@link #turnOn(Verify)}, but with smaller checksum pages. This overload
+   * is for simulations of small arrays.
    */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
     checksums.turnOn(reads, valuesPerPage);
@@ -92,6 +95,7 @@ public final class Checksums {
 
   /**
    * Disables checksums. The space that the checksums occupied remains unused until the array grows.
+   *
    * @throws ArrayException if another node refuses the change
    */
   public void turnOff() throws IOException {

@@ -5,8 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.core.format.BitmapGeometry;
-import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
@@ -20,9 +20,11 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The interface through which an array coordinates with its cluster. An array that one node uses exclusively runs the same code, with the port that {@link #singleNode} returns.
+ * The interface through which an array coordinates with its cluster. An array that one node uses
+ * exclusively runs the same code, with the port that {@link #singleNode} returns.
  *
- * <p>Threading: may be called from any thread except the cluster's own threads. Methods that declare exceptions may block.
+ * <p>Threading: may be called from any thread except the cluster's own threads. Methods that
+ * declare exceptions may block.
  */
 public interface ClusterPort {
 
@@ -30,7 +32,8 @@ public interface ClusterPort {
   int slot();
 
   /**
-   * Returns whether other nodes may also use the array. The metadata of a shared array is changed only by agreement between the nodes.
+   * Returns whether other nodes may also use the array. The metadata of a shared array is changed
+   * only by agreement between the nodes.
    */
   boolean isShared();
 
@@ -42,24 +45,31 @@ public interface ClusterPort {
   Set<Integer> otherSlots();
 
   /**
-   * Returns how many times a slot has started waiting for a takeover, or a negative number while a slot is waiting. If two calls return the same count, no node died between the calls. Callers use the count to detect a death during a copy.
+   * Returns how many times a slot has started waiting for a takeover, or a negative number while a
+   * slot is waiting. If two calls return the same count, no node died between the calls. Callers
+   * use the count to detect a death during a copy.
    */
   long deaths();
 
   /**
-   * Returns whether a member that fails on this node is probed before it is failed on all nodes. The probe detects the case in which only this node's path to the member is lost. Such a member is among the {@link SetChange#suspects} until its failure is {@link SetChange#confirm confirmed}.
+   * Returns whether a member that fails on this node is probed before it is failed on all nodes.
+   * The probe detects the case in which only this node's path to the member is lost. Such a member
+   * is among the {@link SetChange#suspects} until its failure is {@link SetChange#confirm
+   * confirmed}.
    */
   default boolean checksPaths() {
     return false;
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. No member is marked faulty in that case, but this node may have lost its paths to the disks. This method returns immediately.
+   * Reports that a client request failed on every in-sync member. No member is marked faulty in
+   * that case, but this node may have lost its paths to the disks. This method returns immediately.
    */
   default void allFailed() {}
 
   /**
-   * Reports that requests are waiting for a disk server to which this node has no connection. This method is called repeatedly while the requests wait, and returns immediately.
+   * Reports that requests are waiting for a disk server to which this node has no connection. This
+   * method is called repeatedly while the requests wait, and returns immediately.
    */
   default void serverUnreachable() {}
 
@@ -77,13 +87,21 @@ public interface ClusterPort {
   default void confirmUnreachable(int number, Runnable confirmed) {}
 
   /**
-   * Changes the set of members on every node (docs/protocols/array.md, A change of members). The method first waits until no other node can make a change, and returns immediately if the change {@link SetChange#isDone is done} by then. Otherwise all nodes stop starting member I/O and drain the requests in flight. {@link SetChange#commit} then runs on this node, all nodes read the new superblocks, and I/O resumes.
-   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; this node can then no longer use the array
+   * Changes the set of members on every node (docs/protocols/array.md, A change of members). The
+   * method first waits until no other node can make a change, and returns immediately if the change
+   * {@link SetChange#isDone is done} by then. Otherwise all nodes stop starting member I/O and
+   * drain the requests in flight. {@link SetChange#commit} then runs on this node, all nodes read
+   * the new superblocks, and I/O resumes.
+   *
+   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; this node
+   *     can then no longer use the array
    */
   void transact(SetChange change) throws IOException;
 
   /**
-   * Checks the disks from which the first node is about to start the array. Nothing has been written to the disks yet.
+   * Checks the disks from which the first node is about to start the array. Nothing has been
+   * written to the disks yet.
+   *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
   default void refuseStale(AvailableDisks disks) throws IOException {}
@@ -92,13 +110,13 @@ public interface ClusterPort {
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
-   * Ensures that the cluster has recorded a member change that another node has made. Nodes of earlier releases do not record their own changes. This method is called while I/O is still paused on all nodes.
+   * Ensures that the cluster has recorded a member change that another node has made. Nodes of
+   * earlier releases do not record their own changes. This method is called while I/O is still
+   * paused on all nodes.
    */
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
-  /**
-   * Runs an action while no other node changes the set of members, joins or leaves.
-   */
+  /** Runs an action while no other node changes the set of members, joins or leaves. */
   void exclusively(Work work) throws IOException;
 
   /**
@@ -124,13 +142,19 @@ public interface ClusterPort {
   }
 
   /**
-   * Declares the state of the redo area. From now on, only nodes that know this state can start the array. No node can start the array while the state is {@link RedoUse#CHANGING}.
-   * @throws IOException if another node is using the array, or if the area is to change while a takeover is pending; the caller then declares the previous state again
+   * Declares the state of the redo area. From now on, only nodes that know this state can start the
+   * array. No node can start the array while the state is {@link RedoUse#CHANGING}.
+   *
+   * @throws IOException if another node is using the array, or if the area is to change while a
+   *     takeover is pending; the caller then declares the previous state again
    */
   default void redo(RedoUse use) throws IOException {}
 
   /**
-   * Runs a change of the checksums once every node has {@linkplain ChecksumControl#prepareChange prepared} for it. Meanwhile no other node joins, leaves or changes the members, but {@code work} itself may change the members.
+   * Runs a change of the checksums once every node has {@linkplain ChecksumControl#prepareChange
+   * prepared} for it. Meanwhile no other node joins, leaves or changes the members, but {@code
+   * work} itself may change the members.
+   *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
   default void changeChecksums(long neededSectors, Work work) throws IOException {
@@ -138,7 +162,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Asks the node of a slot for its {@link ChecksumControl#writtenBlocks}. This method must be called within {@link #exclusively}.
+   * Asks the node of a slot for its {@link ChecksumControl#writtenBlocks}. This method must be
+   * called within {@link #exclusively}.
+   *
    * @return empty if no node replies for that slot
    */
   default Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
@@ -154,12 +180,14 @@ public interface ClusterPort {
   default void keepsChecksums(boolean value) throws IOException {}
 
   /**
-   * Acquires the resync permit, waiting until this node is the only node that may copy data. Closing the permit releases it.
+   * Acquires the resync permit, waiting until this node is the only node that may copy data.
+   * Closing the permit releases it.
    */
   Permit beginResync() throws IOException, InterruptedException;
 
   /**
-   * Works like {@link #beginResync} for a node that only compares members. Other nodes can see that the permit is held for a check.
+   * Works like {@link #beginResync} for a node that only compares members. Other nodes can see that
+   * the permit is held for a check.
    */
   default Permit beginCheck() throws IOException, InterruptedException {
     return beginResync();
@@ -171,7 +199,8 @@ public interface ClusterPort {
   }
 
   /**
-   * Works like {@link #beginResync} for a short repair that a client is waiting for. While the repair waits, {@link Permit#isWanted} returns true on the node that holds the resync permit.
+   * Works like {@link #beginResync} for a short repair that a client is waiting for. While the
+   * repair waits, {@link Permit#isWanted} returns true on the node that holds the resync permit.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
@@ -184,23 +213,26 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the incarnation in which the node of a slot uses the array, as stated in that node's ownership records. Returns empty if the incarnation is unknown.
+   * Returns the incarnation in which the node of a slot uses the array, as stated in that node's
+   * ownership records. Returns empty if the incarnation is unknown.
    */
   default OptionalLong incarnation(int slot) {
     return OptionalLong.empty();
   }
 
   /**
-   * Returns the possible effects of late writes, which this node's earlier incarnations may have completed after they were declared dead. This method is called while the array is being assembled.
+   * Returns the possible effects of late writes, which this node's earlier incarnations may have
+   * completed after they were declared dead. This method is called while the array is being
+   * assembled.
    */
-  default Optional<LateEffects> late() {
+  default Optional<PostLeaseWriteImpact> late() {
     return Optional.empty();
   }
 
   /** The owner whose ownership record is maintained on the members while the array is in use. */
   interface Claimant {
     /** Returns the owner, which does not change while the array is in use. */
-    ClaimOwner owner();
+    ArrayOwnerIdentity owner();
 
     /** Returns the current epoch of the owner's view of its cluster. */
     long epoch();
@@ -214,7 +246,8 @@ public interface ClusterPort {
     }
 
     /**
-     * Reports that a node outside this cluster is also using the array, so this node must stop using the array. Implementations must not block.
+     * Reports that a node outside this cluster is also using the array, so this node must stop
+     * using the array. Implementations must not block.
      */
     void overruled(String reason);
   }
@@ -226,9 +259,7 @@ public interface ClusterPort {
    */
   record Renewal(long agoMillis, boolean holds) {}
 
-  /**
-   * This node's part of a change to the set of members. A single thread calls all methods.
-   */
+  /** This node's part of a change to the set of members. A single thread calls all methods. */
   interface SetChange {
     /**
      * Returns whether nothing remains to be done, because another node has already made the change.
@@ -242,27 +273,34 @@ public interface ClusterPort {
     Set<Integer> failing();
 
     /**
-     * Returns the numbers of the members that failed on this node but may work on other nodes. Suspects exist only if the port {@link ClusterPort#checksPaths checks paths}. All suspects are resolved before the change is made.
+     * Returns the numbers of the members that failed on this node but may work on other nodes.
+     * Suspects exist only if the port {@link ClusterPort#checksPaths checks paths}. All suspects
+     * are resolved before the change is made.
      */
     Set<Integer> suspects();
 
     /**
-     * Confirms that members have failed for all nodes, because no other node has a better path to them. Members that {@linkplain ArrayControl#isBack have returned} are re-added afterwards.
+     * Confirms that members have failed for all nodes, because no other node has a better path to
+     * them. Members that {@linkplain ArrayControl#isBack have returned} are re-added afterwards.
      */
     void confirm(Set<Integer> numbers);
 
     /**
-     * Returns the incoming disks and the members that start receiving writes with this change. Before I/O is paused, every node is asked whether it can reach these disks. If the change turns out to be impossible, the list is empty and {@link #isDone} returns true.
+     * Returns the incoming disks and the members that start receiving writes with this change.
+     * Before I/O is paused, every node is asked whether it can reach these disks. If the change
+     * turns out to be impossible, the list is empty and {@link #isDone} returns true.
      */
     List<Incoming> incoming();
 
     /**
-     * Returns the numbers of the members that leave the array with this change. Any node may refuse their removal.
+     * Returns the numbers of the members that leave the array with this change. Any node may refuse
+     * their removal.
      */
     Set<Integer> leaving();
 
     /**
-     * Returns the new bitmap geometry if the change resizes the array. Every node either prepares for the new geometry or refuses the change.
+     * Returns the new bitmap geometry if the change resizes the array. Every node either prepares
+     * for the new geometry or refuses the change.
      */
     Optional<BitmapGeometry> resized();
 
@@ -285,24 +323,36 @@ public interface ClusterPort {
     void hold();
 
     /**
-     * Reports that the given members have also failed on other nodes. Called between {@link #hold} and {@link #commit}.
+     * Reports that the given members have also failed on other nodes. Called between {@link #hold}
+     * and {@link #commit}.
      */
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that, since the previous change, a write on another node has not reached every member. The other node may be failing a member as a result, or may have returned the error to its client. No member may then become in sync with this change, because the member could still have the data from before that write. Called between {@link #hold} and {@link #commit}.
+     * Reports that, since the previous change, a write on another node has not reached every
+     * member. The other node may be failing a member as a result, or may have returned the error to
+     * its client. No member may then become in sync with this change, because the member could
+     * still have the data from before that write. Called between {@link #hold} and {@link #commit}.
      */
     void missed();
 
     /**
-     * Makes the change durable on the members and applies it on this node. If the change is impossible, the previous set of members is written again with a higher event count, and the reason is saved for the caller.
+     * Makes the change durable on the members and applies it on this node. If the change is
+     * impossible, the previous set of members is written again with a higher event count, and the
+     * reason is saved for the caller.
+     *
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Committed commit() throws IOException;
 
     /**
-     * Records in the superblocks which members are excluded. Called after all nodes have adopted the change, while their I/O is still paused. Until this method has run, the superblocks indicate that the excluded members may have newer data, which warns a node that starts without those members.
-     * @return empty on success; if a member failed meanwhile, the state that all nodes must adopt before this method is called again
+     * Records in the superblocks which members are excluded. Called after all nodes have adopted
+     * the change, while their I/O is still paused. Until this method has run, the superblocks
+     * indicate that the excluded members may have newer data, which warns a node that starts
+     * without those members.
+     *
+     * @return empty on success; if a member failed meanwhile, the state that all nodes must adopt
+     *     before this method is called again
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Optional<Committed> conclude() throws IOException;
@@ -312,7 +362,9 @@ public interface ClusterPort {
   }
 
   /**
-   * An incoming disk, or a member that starts receiving writes. Every node must be able to reach the disk before the change is made.
+   * An incoming disk, or a member that starts receiving writes. Every node must be able to reach
+   * the disk before the change is made.
+   *
    * @param device the disk's UUID
    * @param disk the disk's name on this node
    */
@@ -320,12 +372,14 @@ public interface ClusterPort {
 
   /**
    * The members that hold all data of an array at a given event count.
+   *
    * @param disks the members' names, by device UUID. Each node may have its own name for a disk
    */
   record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {}
 
   /**
    * The disks from which an array is about to start.
+   *
    * @param events the event count of each disk, by device UUID
    * @param inSync the disks that are in sync according to the available superblocks, by name
    * @param membersMissing whether the available superblocks list members that are not available
@@ -386,9 +440,14 @@ public interface ClusterPort {
   /** The right to copy data between members. */
   interface Permit extends AutoCloseable {
     /**
-     * Announces to all nodes the windows that are copied from now on, replacing the previous announcement. Returns when no other node is writing in the windows' ranges. Must be called by one thread at a time.
-     * @param windows at most two windows, which do not overlap; if there are two, the first must have been announced before
-     * @throws IOException if some nodes may not have received the announcement; only previously announced ranges may then be copied
+     * Announces to all nodes the windows that are copied from now on, replacing the previous
+     * announcement. Returns when no other node is writing in the windows' ranges. Must be called by
+     * one thread at a time.
+     *
+     * @param windows at most two windows, which do not overlap; if there are two, the first must
+     *     have been announced before
+     * @throws IOException if some nodes may not have received the announcement; only previously
+     *     announced ranges may then be copied
      */
     void announce(List<Window> windows) throws IOException;
 
@@ -396,7 +455,8 @@ public interface ClusterPort {
     long windowSectors();
 
     /**
-     * Returns whether a repair on any node is waiting for the permit. In that case, a running resync soon releases the permit and requests it again.
+     * Returns whether a repair on any node is waiting for the permit. In that case, a running
+     * resync soon releases the permit and requests it again.
      */
     boolean isWanted();
 
@@ -406,6 +466,6 @@ public interface ClusterPort {
 
   /** Returns the port for an array that is not shared with other nodes. */
   static ClusterPort singleNode() {
-    return new SingleNodePort();
+    return new StandaloneClusterPort();
   }
 }

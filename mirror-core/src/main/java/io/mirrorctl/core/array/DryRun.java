@@ -2,35 +2,38 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
-import io.mirrorctl.core.array.internal.management.DiskReturn;
+import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.metadata.DiskProof;
+import io.mirrorctl.core.array.internal.metadata.MemberIdentityCheck;
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 
 /**
- * A preview that checks whether a change to an array's members would currently be refused, and why. The preview runs the same checks as the change itself. Nothing is written, and other nodes that use the array are not consulted. Each method throws the exception that the {@link Members} method of the same name would throw.
+ * A preview that checks whether a change to an array's members would currently be refused, and why.
+ * The preview runs the same checks as the change itself. Nothing is written, and other nodes that
+ * use the array are not consulted. Each method throws the exception that the {@link Members} method
+ * of the same name would throw.
  *
  * <p>Threading: thread-safe; the methods read from disks.
  */
 public final class DryRun {
   private final Members disks;
   private final DiskPreparation preparation;
-  private final DiskReturn returns;
+  private final ReAddEligibility returns;
   private final MemberChanges members;
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
 
   DryRun(
       Members disks,
       DiskPreparation preparation,
-      DiskReturn returns,
-      ArrayAccess access,
+      ReAddEligibility returns,
+      ArrayAccessMode access,
       MemberChanges members) {
     this.disks = disks;
     this.preparation = preparation;
@@ -41,22 +44,17 @@ public final class DryRun {
 
   /** How a disk would join the array. */
   public enum Entry {
-    /**
-     * The disk joins as a new disk and is overwritten.
-     */
+    /** The disk joins as a new disk and is overwritten. */
     NEW,
-    /**
-     * The disk joins as a former member, and only the changed chunks are copied to it.
-     */
+    /** The disk joins as a former member, and only the changed chunks are copied to it. */
     KNOWN_TO_BITMAP,
-    /**
-     * The disk joins as a former member that needs a full rebuild.
-     */
+    /** The disk joins as a former member that needs a full rebuild. */
     FILLED_ANEW
   }
 
   /**
-   * Checks whether {@link Members#add(BlockDevice, boolean)} would be refused, and returns how the disk would join.
+   * Checks whether {@link Members#add(BlockDevice, boolean)} would be refused, and returns how the
+   * disk would join.
    */
   public Entry add(BlockDevice device, boolean force) throws IOException {
     if (!force && returns.formerMember(device).isPresent()) {
@@ -97,7 +95,8 @@ public final class DryRun {
   }
 
   /**
-   * Checks whether {@link Members#reAdd(BlockDevice)} would be refused, and returns how the disk would join.
+   * Checks whether {@link Members#reAdd(BlockDevice)} would be refused, and returns how the disk
+   * would join.
    */
   public Entry reAdd(BlockDevice device) throws IOException {
     access.checkWritable();
@@ -109,12 +108,13 @@ public final class DryRun {
   }
 
   /**
-   * Checks whether {@link Members#reAdd(String)} would be refused, and returns how the disk would join.
+   * Checks whether {@link Members#reAdd(String)} would be refused, and returns how the disk would
+   * join.
    */
   public Entry reAdd(String disk) throws IOException {
     access.checkWritable();
-    Leg leg = disks.findFaulty(disk);
-    CandidateDisk candidate = DiskProof.read(leg.member(), members.current());
+    MirrorLeg leg = disks.findFaulty(disk);
+    CandidateDisk candidate = MemberIdentityCheck.read(leg.member(), members.current());
     int _ = returns.checkReturn(candidate, leg.member());
     return entry(candidate);
   }
@@ -125,49 +125,39 @@ public final class DryRun {
         : Entry.FILLED_ANEW;
   }
 
-  /**
-   * Checks whether {@link Members#replace(String, BlockDevice, boolean)} would be refused.
-   */
+  /** Checks whether {@link Members#replace(String, BlockDevice, boolean)} would be refused. */
   public void replace(String oldDisk, BlockDevice device, boolean force) throws IOException {
-    Leg old = disks.find(oldDisk);
+    MirrorLeg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
     Members.checkNotBeingReplaced(members.current(), old);
     checkNew(device, force);
   }
 
-  /**
-   * Checks whether {@link Members#replaceWithSpare} would be refused.
-   */
+  /** Checks whether {@link Members#replaceWithSpare} would be refused. */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
     access.checkWritable();
-    Leg old = disks.find(oldDisk);
+    MirrorLeg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
     var _ = Members.replacing(members.current(), old, disks.find(spare).member());
   }
 
-  /**
-   * Checks whether {@link Members#remove} would be refused.
-   */
+  /** Checks whether {@link Members#remove} would be refused. */
   public void remove(String disk) throws IOException {
     access.checkWritable();
-    Optional<Leg> leg = members.current().find(disks.identify(disk).uuid());
+    Optional<MirrorLeg> leg = members.current().find(disks.identify(disk).uuid());
     if (leg.isPresent()) {
       var _ = Members.without(members.current(), leg.get());
     }
   }
 
-  /**
-   * Checks whether {@link Members#growMembers} would be refused.
-   */
+  /** Checks whether {@link Members#growMembers} would be refused. */
   public void growMembers(int count) throws IOException {
     access.checkWritable();
     Members.checkCount(count);
     var _ = Members.withRaidDisks(members.current(), count);
   }
 
-  /**
-   * Checks whether {@link Members#growSize} would be refused.
-   */
+  /** Checks whether {@link Members#growSize} would be refused. */
   public void growSize(long sectors, boolean force) throws IOException {
     access.checkWritable();
     var _ = disks.resizing().check(members.current(), sectors, force);

@@ -4,15 +4,20 @@ package io.mirrorctl.core.array;
 public sealed interface MemberState {
 
   /**
-   * A standby disk that belongs to the array but has no role and holds no data. A spare waits to replace a member.
+   * A standby disk that belongs to the array but has no role and holds no data. A spare waits to
+   * replace a member.
    */
   record Spare() implements MemberState {}
 
   /**
    * A member that is being rebuilt. The member receives every write but is not read.
-   * @param recoveryOffset the sector below which the member has valid data, as last written to the superblock
-   * @param byBitmap true if only chunks with a set bit are copied (a re-add), false if everything from the offset is copied
-   * @param replacement whether the member will take over the role of another member, which stays in sync until the rebuild completes
+   *
+   * @param recoveryOffset the sector below which the member has valid data, as last written to the
+   *     superblock
+   * @param byBitmap true if only chunks with a set bit are copied (a re-add), false if everything
+   *     from the offset is copied
+   * @param replacement whether the member will take over the role of another member, which stays in
+   *     sync until the rebuild completes
    */
   record Recovering(long recoveryOffset, boolean byBitmap, boolean replacement)
       implements MemberState {}

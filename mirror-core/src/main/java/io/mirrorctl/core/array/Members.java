@@ -3,29 +3,29 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.management.ArrayResizer;
+import io.mirrorctl.core.array.internal.management.DiskBeingAdded;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
-import io.mirrorctl.core.array.internal.management.DiskReturn;
-import io.mirrorctl.core.array.internal.management.IncomingDisk;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
+import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.management.ReAddGuard;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.CommandLock;
 import io.mirrorctl.core.array.internal.membership.FailureJournal;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.RemovedDisks;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.metadata.DiskProof;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
+import io.mirrorctl.core.array.internal.metadata.MemberIdentityCheck;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
@@ -60,37 +60,37 @@ import java.util.concurrent.atomic.AtomicReference;
 public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
 
-  private final ArrayAccess access;
-  private final LargestSector unit;
+  private final ArrayAccessMode access;
+  private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final SyncGate syncGate;
+  private final SyncThreadGate syncGate;
   private final CommandLock commands;
   private final DiskWatchdog watch;
-  private final ExpectedDisks expected;
+  private final DiskIdentityMonitor expected;
   private final MemberChanges members;
   private final ClusterPort cluster;
-  private final RemovedDisks removed;
+  private final RemovedDiskIoTracker removed;
   private final ArrayControl control;
   private final DiskPreparation preparation;
-  private final DiskReturn returns;
+  private final ReAddEligibility returns;
   private final ArrayResizer resizing;
   private final Env env;
 
   Members(
-      ArrayAccess access,
-      LargestSector unit,
+      ArrayAccessMode access,
+      MaxMemberSectorSize unit,
       MemberChanges members,
       RangeLock ranges,
-      SyncGate syncGate,
+      SyncThreadGate syncGate,
       CommandLock commands,
       DiskWatchdog watch,
-      ExpectedDisks expected,
+      DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
-      RemovedDisks removed,
+      RemovedDiskIoTracker removed,
       ArrayControl control,
       DiskPreparation preparation,
-      DiskReturn returns,
+      ReAddEligibility returns,
       ArrayResizer resizing) {
     this.access = access;
     this.unit = unit;
@@ -123,7 +123,7 @@ public final class Members {
     access.checkWritable();
     DiskId id = identify(disk);
     do {
-      Optional<Leg> leg = members.current().find(id.uuid());
+      Optional<MirrorLeg> leg = members.current().find(id.uuid());
       if (leg.isPresent()) {
         fail(leg.get().member());
       }
@@ -149,6 +149,7 @@ public final class Members {
 
   /**
    * Records that an operator does not want a disk to be re-added automatically.
+   *
    * @return false if the disk is in use, for example because a re-add was already in progress
    */
   private boolean cancelReAdd(DiskId disk, FailureCause cause) throws IOException {
@@ -157,7 +158,7 @@ public final class Members {
       return true;
     }
     MemberSet set = members.current();
-    while (set.find(disk.uuid()).filter(Leg::receives).isEmpty()) {
+    while (set.find(disk.uuid()).filter(MirrorLeg::receives).isEmpty()) {
       long events = set.events();
       var failure = new DiskFailure(cause, events - 1, events);
       journal.update(record -> record.failed(disk, failure, env.wallClock().instant()));
@@ -200,7 +201,7 @@ public final class Members {
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
         members.current().inSync().stream()
-            .map(Leg::member)
+            .map(MirrorLeg::member)
             .filter(other -> other != failing)
             .toList();
     if (!others.isEmpty()
@@ -209,12 +210,13 @@ public final class Members {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not respond, and without %s no other disk has all data; if %s is the broken disk, run mirrorctl fail %s %s"
-              .formatted(silent, failing.disk(), silent, access.name(), ShellWord.of(silent)));
+              .formatted(silent, failing.disk(), silent, access.name(), ShellQuoter.of(silent)));
     }
   }
 
   /**
-   * Returns whether any of the disks responds. Each disk is probed, because only a request reveals that a disk hangs.
+   * Returns whether any of the disks responds. Each disk is probed, because only a request reveals
+   * that a disk hangs.
    */
   private boolean isAnyResponding(List<Member> disks) throws InterruptedIOException {
     var answered = new AtomicBoolean();
@@ -262,7 +264,7 @@ public final class Members {
 
     @Override
     public MemberSet apply(MemberSet set) throws ArrayException {
-      Leg now = set.find(member).orElse(null);
+      MirrorLeg now = set.find(member).orElse(null);
       if (now == null || now.isFaulty()) {
         return set;
       }
@@ -287,24 +289,22 @@ public final class Members {
       DiskId id = identify(disk);
       // A member that is in use is refused below.
       boolean _ = cancelReAdd(id, FailureCause.REMOVED);
-      Optional<Leg> leg = members.current().find(id.uuid());
+      Optional<MirrorLeg> leg = members.current().find(id.uuid());
       if (leg.isPresent()) {
         detach(leg.get());
       }
     });
   }
 
-  /**
-   * Removes an unused member from the array and closes its device.
-   */
-  void detach(Leg leg) throws IOException {
+  /** Removes an unused member from the array and closes its device. */
+  void detach(MirrorLeg leg) throws IOException {
     commands.run(() -> {
       members.change(set -> without(set, leg));
       removed.release(leg.member());
     });
   }
 
-  static MemberSet without(MemberSet set, Leg leg) throws ArrayException {
+  static MemberSet without(MemberSet set, MirrorLeg leg) throws ArrayException {
     if (set.find(leg.member()).orElse(leg).receives()) {
       throw ArrayException.failed(
           leg.member().disk() + " is in use (" + leg.state().word() + "); fail it first");
@@ -338,7 +338,7 @@ public final class Members {
         disk,
         force,
         patience,
-        (set, member) -> set.plus(new Leg(member, -1, new MemberState.Spare())));
+        (set, member) -> set.plus(new MirrorLeg(member, -1, new MemberState.Spare())));
   }
 
   /**
@@ -352,8 +352,8 @@ public final class Members {
   void reAdd(String disk, ReAddGuard guard) throws IOException {
     commands.run(() -> {
       access.checkWritable();
-      Leg leg = findFaulty(disk);
-      CandidateDisk same = DiskProof.read(leg.member(), members.current());
+      MirrorLeg leg = findFaulty(disk);
+      CandidateDisk same = MemberIdentityCheck.read(leg.member(), members.current());
       var _ = members.change(returns.step(same, leg.member(), guard));
     });
   }
@@ -401,14 +401,14 @@ public final class Members {
    */
   public void replace(String oldDisk, BlockDevice device, boolean force, SearchTime patience)
       throws IOException {
-    Leg old = find(oldDisk);
+    MirrorLeg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
     addNewDisk(
         watch.guard(device),
         force,
         patience,
         (set, member) ->
-            replacing(set.plus(new Leg(member, -1, new MemberState.Spare())), old, member));
+            replacing(set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
   }
 
   /** Computes the set that results from adding a new member. */
@@ -421,12 +421,12 @@ public final class Members {
     access.checkWritable();
     checkUnknown(device);
     preparation.check(device, force);
-    var prepared = new AtomicReference<IncomingDisk>();
+    var prepared = new AtomicReference<DiskBeingAdded>();
     cluster.exclusively(() -> {
       checkUnknown(device); // Another node may have added the disk in the meantime.
       prepared.set(preparation.prepare(device, force));
     });
-    IncomingDisk announced = prepared.get();
+    DiskBeingAdded announced = prepared.get();
     boolean in = false;
     try {
       retryUntilFound(
@@ -454,7 +454,9 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. If the disk's sectors are larger than those of all members, writes and copies are blocked during the change, because the requests in flight use the smaller size.
+   * Applies a change that adds a disk. If the disk's sectors are larger than those of all members,
+   * writes and copies are blocked during the change, because the requests in flight use the smaller
+   * size.
    */
   private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
@@ -469,7 +471,7 @@ public final class Members {
     }
   }
 
-  private void cancelAdd(IncomingDisk announced) {
+  private void cancelAdd(DiskBeingAdded announced) {
     try {
       cluster.exclusively(() -> {
         if (members.current().find(announced.member()).isEmpty()) {
@@ -509,14 +511,14 @@ public final class Members {
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
     commands.run(() -> {
       access.checkWritable();
-      Leg old = find(oldDisk);
+      MirrorLeg old = find(oldDisk);
       checkReplaceable(old, oldDisk);
-      Leg with = find(spare);
+      MirrorLeg with = find(spare);
       members.change(set -> replacing(set, old, with.member()));
     });
   }
 
-  static void checkReplaceable(Leg old, String disk) throws ArrayException {
+  static void checkReplaceable(MirrorLeg old, String disk) throws ArrayException {
     if (!old.isInSync()) {
       throw ArrayException.failed(
           disk
@@ -526,13 +528,13 @@ public final class Members {
     }
   }
 
-  static MemberSet replacing(MemberSet set, Leg old, Member with) throws ArrayException {
-    Leg now =
+  static MemberSet replacing(MemberSet set, MirrorLeg old, Member with) throws ArrayException {
+    MirrorLeg now =
         set.find(old.member())
             .orElseThrow(
                 () -> ArrayException.failed(old.member() + " is not in the array any more"));
     checkNotBeingReplaced(set, now);
-    Leg spare = set.find(with).orElse(null);
+    MirrorLeg spare = set.find(with).orElse(null);
     if (spare == null) {
       throw ArrayException.failed(with + " is not in the array any more");
     }
@@ -547,10 +549,10 @@ public final class Members {
                       : "name a spare or a new disk"));
     }
     return set.with(
-        with, _ -> new Leg(with, now.role(), new MemberState.Recovering(0, false, true)));
+        with, _ -> new MirrorLeg(with, now.role(), new MemberState.Recovering(0, false, true)));
   }
 
-  static void checkNotBeingReplaced(MemberSet set, Leg old) throws ArrayException {
+  static void checkNotBeingReplaced(MemberSet set, MirrorLeg old) throws ArrayException {
     boolean taken =
         set.receiving().stream().anyMatch(leg -> leg.role() == old.role() && leg.isRecovering());
     if (!old.isInSync() || taken) {
@@ -578,19 +580,22 @@ public final class Members {
     if (count >= set.raidDisks()) {
       return set.withRaidDisks(count);
     }
-    if (set.receiving().stream().map(Leg::role).distinct().count() < set.receiving().size()) {
+    if (set.receiving().stream().map(MirrorLeg::role).distinct().count() < set.receiving().size()) {
       throw ArrayException.failed("a member is being replaced; wait until that is done");
     }
-    List<Leg> active = set.receiving().stream().sorted(Comparator.comparingInt(Leg::role)).toList();
+    List<MirrorLeg> active =
+        set.receiving().stream().sorted(Comparator.comparingInt(MirrorLeg::role)).toList();
     if (active.size() > count) {
       throw ArrayException.failed(
           "%d members are in use; fail and remove %d first"
               .formatted(active.size(), active.size() - count));
     }
-    ImmutableList<Leg> moved =
+    ImmutableList<MirrorLeg> moved =
         set.legs().stream()
             .map(leg ->
-                leg.receives() ? new Leg(leg.member(), active.indexOf(leg), leg.state()) : leg)
+                leg.receives()
+                    ? new MirrorLeg(leg.member(), active.indexOf(leg), leg.state())
+                    : leg)
             .collect(ImmutableList.toImmutableList());
     return new MemberSet(moved, count, set.sizeSectors(), set.events());
   }
@@ -630,7 +635,7 @@ public final class Members {
             ? Optional.of(s.deviceUuid())
             : Optional.empty();
     removed.check(device, own.orElse(null));
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       Member member = leg.member();
       if (member.disk().equals(device.name())) {
         throw ArrayException.failed(device.name() + " is in the array already");
@@ -644,8 +649,8 @@ public final class Members {
   }
 
   /** Returns the named faulty member if it can be re-added. */
-  Leg findFaulty(String disk) throws IOException {
-    Leg leg = find(disk);
+  MirrorLeg findFaulty(String disk) throws IOException {
+    MirrorLeg leg = find(disk);
     if (!leg.isFaulty()) {
       throw ArrayException.failed(disk + " is " + leg.state().word() + ", not faulty");
     }
@@ -654,7 +659,7 @@ public final class Members {
       throw ArrayException.refused(
           ("%s is not the expected disk; if disks were swapped, reconnect the correct"
                   + " one. If this is its replacement, run mirrorctl add %s %s")
-              .formatted(disk, access.name(), ShellWord.of(disk)));
+              .formatted(disk, access.name(), ShellQuoter.of(disk)));
     }
     leg.member().device().reinstate();
     // The bitmap covers the writes that were not flushed before the member failed.
@@ -662,7 +667,7 @@ public final class Members {
     return leg;
   }
 
-  Leg find(String disk) throws ArrayException {
+  MirrorLeg find(String disk) throws ArrayException {
     MemberSet set = members.current();
     List<String> all = set.legs().stream().map(leg -> leg.member().disk()).toList();
     return set.first(member -> member.disk().equals(disk))
@@ -686,7 +691,7 @@ public final class Members {
       }
 
       @Override
-      public void detach(Leg leg) throws IOException {
+      public void detach(MirrorLeg leg) throws IOException {
         Members.this.detach(leg);
       }
     };

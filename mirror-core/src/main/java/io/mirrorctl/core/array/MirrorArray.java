@@ -6,66 +6,66 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.assembly.Assembly;
 import io.mirrorctl.core.array.internal.assembly.MissingMembers;
 import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
+import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.atomic.RedoReplay;
-import io.mirrorctl.core.array.internal.atomic.RedoReservation;
 import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
-import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
-import io.mirrorctl.core.array.internal.integrity.ActiveChecksumsFactory;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumRequests;
-import io.mirrorctl.core.array.internal.integrity.ClientGuard;
+import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
+import io.mirrorctl.core.array.internal.integrity.ChecksumComponentsFactory;
+import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
-import io.mirrorctl.core.array.internal.integrity.DamageStorage;
+import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
 import io.mirrorctl.core.array.internal.integrity.MemberImages;
-import io.mirrorctl.core.array.internal.integrity.MisreadDetector;
-import io.mirrorctl.core.array.internal.integrity.VerifiedExtents;
-import io.mirrorctl.core.array.internal.io.AlignedRequests;
-import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.integrity.ResyncConsistencyGuard;
+import io.mirrorctl.core.array.internal.integrity.TransientCorruptionDetector;
+import io.mirrorctl.core.array.internal.integrity.VerifiedHoleReporter;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
 import io.mirrorctl.core.array.internal.io.ArrayHalt;
-import io.mirrorctl.core.array.internal.io.AsyncRequests;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
+import io.mirrorctl.core.array.internal.io.AsyncArrayIoPath;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
-import io.mirrorctl.core.array.internal.io.CountedWrite;
+import io.mirrorctl.core.array.internal.io.BitmapTrackedWrite;
 import io.mirrorctl.core.array.internal.io.MemberWrite;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayStart;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayStop;
 import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
-import io.mirrorctl.core.array.internal.management.DiskReturn;
-import io.mirrorctl.core.array.internal.management.FailureRecordUpkeep;
-import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.management.FailureRecordUpdater;
+import io.mirrorctl.core.array.internal.management.PendingMemberChange;
+import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.CommandLock;
+import io.mirrorctl.core.array.internal.membership.DiskServerShutdownHandler;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.PlannedStops;
-import io.mirrorctl.core.array.internal.membership.RemovedDisks;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.membership.UnreachableDisks;
-import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.UnreachableDiskHandler;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MemberSetSwitcher;
 import io.mirrorctl.core.array.internal.metadata.MemberVerifier;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
-import io.mirrorctl.core.array.internal.peer.SharedArrayControl;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
 import io.mirrorctl.core.array.internal.sync.RangeCopy;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -97,28 +97,28 @@ public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
   final DiskWatchdog watch;
   final MemberChanges members;
-  final UnresponsiveDisks silent;
+  final UnresponsiveDiskPolicy silent;
   final IoGate gate;
-  final SyncGate syncGate;
+  final SyncThreadGate syncGate;
   final RangeLock ranges = new RangeLock();
-  final SuspendList suspended;
+  final SuspendedWriteRanges suspended;
   final WriteIntentBitmap bitmap;
-  final ExpectedDisks expected;
+  final DiskIdentityMonitor expected;
   final ReadMemberSelector readers;
   final ArrayChecksums checksums;
-  final RedoReservation redo;
+  final RedoAreaReservation redo;
 
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
   private final ClusterPort cluster;
   private final Env env;
   private final EventListeners events = new EventListeners();
-  private final MemberWrites writes;
-  private final ArrayData data;
-  private final AlignedRequests aligned;
-  private final AsyncRequests started;
+  private final MemberWriteDispatcher writes;
+  private final ArrayIoPath data;
+  private final SectorAlignmentAdapter aligned;
+  private final AsyncArrayIoPath started;
   private final AtomicWrites atomic;
   private final RedoReplay replay;
   private final SyncWork sync;
@@ -131,7 +131,8 @@ public final class MirrorArray implements Closeable {
   private final AutomaticReAdd reAdd;
 
   /**
-   * Builds the components from the lowest layer to the highest. The constructor performs no I/O, and no component refers to this object.
+   * Builds the components from the lowest layer to the highest. The constructor performs no I/O,
+   * and no component refers to this object.
    */
   private MirrorArray(
       String name,
@@ -143,10 +144,10 @@ public final class MirrorArray implements Closeable {
     boolean isShared = cluster.isShared();
     ArrayOptions options = isShared ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
     UUID uuid = assembly.identity().uuid();
-    this.access = new ArrayAccess(name, options.readOnly());
+    this.access = new ArrayAccessMode(name, options.readOnly());
     this.kind = assembly.kind();
     this.sectorSize = assembly.sectorSize();
-    this.unit = new LargestSector(assembly.unit());
+    this.unit = new MaxMemberSectorSize(assembly.unit());
     this.cluster = cluster;
     this.watch = watch;
     this.env = env;
@@ -154,26 +155,28 @@ public final class MirrorArray implements Closeable {
     // The set of members, and the locks that guard it.
     this.gate = new IoGate(env.ticker());
     this.members = new MemberChanges(assembly.members(), gate, cluster, !options.readOnly(), env);
-    this.suspended = new SuspendList(isShared, env.ticker());
-    this.syncGate = new SyncGate(cluster);
-    this.silent = new UnresponsiveDisks(members, gate, watch, cluster, env);
-    this.writes = new MemberWrites(new MemberWrite.Context(members, gate, suspended, env), events);
+    this.suspended = new SuspendedWriteRanges(isShared, env.ticker());
+    this.syncGate = new SyncThreadGate(cluster);
+    this.silent = new UnresponsiveDiskPolicy(members, gate, watch, cluster, env);
+    this.writes =
+        new MemberWriteDispatcher(new MemberWrite.Context(members, gate, suspended, env), events);
     var commands = new CommandLock();
     var halt = new ArrayHalt(gate, suspended);
 
     // The metadata on the members.
     boolean inMemory = kind == BitmapKind.NONE || options.readOnly();
-    var storage = new SlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
+    var storage =
+        new BitmapSlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
     this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
     boolean isAlone = !isShared && !options.readOnly();
     var proof = new MemberVerifier(members, bitmap, cluster.slot(), isShared, isAlone);
-    this.expected = new ExpectedDisks(members, proof, isShared, events, env.ticker());
+    this.expected = new DiskIdentityMonitor(members, proof, isShared, events, env.ticker());
     var areas = new MetadataAreas(kind, bitmap);
-    var superblocks = new Superblocks(kind, sectorSize, env);
+    var superblocks = new SuperblockWriter(kind, sectorSize, env);
     superblocks.checksumsPending(assembly.expectsChecksums());
     superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
     superblocks.keepsRedo(assembly.plan().keepsRedo());
-    var proposed = new ProposedChange(watch, env);
+    var proposed = new PendingMemberChange(watch, env);
     members
         .commits()
         .writeBy(
@@ -194,7 +197,7 @@ public final class MirrorArray implements Closeable {
     storage.checkDisksBy(expected::check);
 
     // The data path, with the checksums that verify it.
-    ReadSelection policy = ReadSelection.of(options.readPolicy());
+    ReadBalancingStrategy policy = ReadBalancingStrategy.of(options.readPolicy());
     this.readers = new ReadMemberSelector(policy, members, ranges, bitmap);
     var repair =
         new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
@@ -215,18 +218,18 @@ public final class MirrorArray implements Closeable {
             events,
             cluster,
             env,
-            new DamageStorage(uuid, members, gate, writes, expected, areas::damageArea),
-            new ActiveChecksumsFactory(
+            new DamageRecordStorage(uuid, members, gate, writes, expected, areas::damageArea),
+            new ChecksumComponentsFactory(
                 access, uuid, members, gate, writes, bitmap, storage, expected, cluster, env,
                 images));
-    var verifier = new ChecksumRequests(ranges, cluster, checksums);
+    var verifier = new ChecksumIoInterceptor(ranges, cluster, checksums);
     this.data = verifiedData(repair, verifier);
-    this.aligned = new AlignedRequests(ranges, data);
-    this.started = new AsyncRequests(members, gate, ranges, writes, watch, env, data, readers);
+    this.aligned = new SectorAlignmentAdapter(ranges, data);
+    this.started = new AsyncArrayIoPath(members, gate, ranges, writes, watch, env, data, readers);
 
     // Atomic writes.
     this.redo =
-        new RedoReservation(
+        new RedoAreaReservation(
             access, uuid, kind, members, ranges, bitmap, superblocks, cluster, data);
     this.replay = new RedoReplay(redo, options, cluster, data);
     this.atomic = new AtomicWrites(redo, name, ranges, halt, cluster, env, data);
@@ -259,7 +262,7 @@ public final class MirrorArray implements Closeable {
             verifier);
 
     // Start, stop, and the requests of other nodes.
-    var removed = new RemovedDisks();
+    var removed = new RemovedDiskIoTracker();
     this.note = new ArrayNote(access, uuid, members, writes, areas, expected, cluster, env);
     this.stop =
         new ArrayStop(
@@ -301,7 +304,7 @@ public final class MirrorArray implements Closeable {
             silent,
             data::requests);
     this.control =
-        new SharedArrayControl(
+        new PeerRequestHandler(
             unit,
             members,
             gate,
@@ -356,7 +359,7 @@ public final class MirrorArray implements Closeable {
             removed,
             control,
             preparation,
-            new DiskReturn(uuid, members, cluster, preparation),
+            new ReAddEligibility(uuid, members, cluster, preparation),
             new ArrayResizer(
                 access,
                 kind,
@@ -371,7 +374,7 @@ public final class MirrorArray implements Closeable {
                 checksums,
                 redo));
     var upkeep =
-        new FailureRecordUpkeep(
+        new FailureRecordUpdater(
             members,
             MissingMembers.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
             cluster.otherSlots().isEmpty(),
@@ -388,22 +391,24 @@ public final class MirrorArray implements Closeable {
 
     // The callbacks from lower layers to higher ones.
     suspended.onChange(checksums.damage()::windowsChanged);
-    repair.verifyBy(() -> checksums.kept().map(ActiveChecksums::verifier));
+    repair.verifyBy(() -> checksums.kept().map(ChecksumComponents::verifier));
     storage.beforeFlush(checksums::writeMarks);
     expected.whenLost(use::changedByOtherOwner, use::overruled);
     events.listen(note::happened);
-    watch.setTimeoutHandler(silent::judge);
+    watch.setTimeoutHandler(silent::evaluate);
   }
 
   /** Builds the data path and connects its verification interfaces to the checksums. */
-  private ArrayData verifiedData(ReadRepair repair, ChecksumRequests verifier) {
-    Supplier<Optional<ActiveChecksums>> unshared =
+  private ArrayIoPath verifiedData(ReadRepair repair, ChecksumIoInterceptor verifier) {
+    Supplier<Optional<ChecksumComponents>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
-    var guard = new ClientGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
-    var misreads = new MisreadDetector(unshared, verifier, checksums.wrongData());
-    var extents = new VerifiedExtents(members, gate, checksums::kept, cluster.isShared());
+    var guard =
+        new ResyncConsistencyGuard(
+            unshared, checksums.reconciler(), members, readers, ranges, bitmap);
+    var misreads = new TransientCorruptionDetector(unshared, verifier, checksums.wrongData());
+    var extents = new VerifiedHoleReporter(members, gate, checksums::kept, cluster.isShared());
     var account =
-        new CountedWrite.Account(
+        new BitmapTrackedWrite.Account(
             new AtomicLong(),
             syncGate::wake,
             events,
@@ -411,7 +416,7 @@ public final class MirrorArray implements Closeable {
               misreads.written(range);
               checksums.damage().rewritten(range);
             });
-    return new ArrayData(
+    return new ArrayIoPath(
         members, gate, ranges, writes, bitmap, unit, account, readers, repair, verifier, guard,
         misreads, extents);
   }
@@ -419,8 +424,8 @@ public final class MirrorArray implements Closeable {
   private void watchDiskServers() {
     BooleanSupplier reAdds = () -> reAdd().isActive() && kind != BitmapKind.NONE;
 
-    var stops = new PlannedStops(members, gate, reAdds, reAdd()::status, env);
-    var unreachable = new UnreachableDisks(members, cluster, reAdds, env.ticker());
+    var stops = new DiskServerShutdownHandler(members, gate, reAdds, reAdd()::status, env);
+    var unreachable = new UnreachableDiskHandler(members, cluster, reAdds, env.ticker());
     watch.whenStopping(stops::vote);
     watch.whenUnreachable(unreachable::check);
   }
@@ -453,7 +458,7 @@ public final class MirrorArray implements Closeable {
 
   private void start(Assembly assembly) throws IOException {
     assembly.leftOut().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
-    for (Leg leg : members.current().legs()) {
+    for (MirrorLeg leg : members.current().legs()) {
       expected.add(leg.member());
     }
     assembly.loadBits(bitmap);
@@ -502,7 +507,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records md's logical block size. The returned device does not advertise the sector size, so do not export it to hosts.
+   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records
+   * md's logical block size. The returned device does not advertise the sector size, so do not
+   * export it to hosts.
    */
   public BlockDevice unalignedDevice() {
     return device(1);
@@ -544,7 +551,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the loop that re-adds returning disks. The node starts the loop. This method is not part of the API.
+   * Returns the loop that re-adds returning disks. The node starts the loop. This method is not
+   * part of the API.
    */
   public AutomaticReAdd reAdd() {
     return reAdd;
@@ -557,9 +565,7 @@ public final class MirrorArray implements Closeable {
     return writes.isOutOfSpace();
   }
 
-  /**
-   * Returns the interface for copying data between members during resyncs and rebuilds.
-   */
+  /** Returns the interface for copying data between members during resyncs and rebuilds. */
   public SyncWork sync() {
     return sync;
   }
@@ -589,7 +595,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the conditions that currently block requests, or would block new requests. The list is empty if nothing blocks requests.
+   * Returns the conditions that currently block requests, or would block new requests. The list is
+   * empty if nothing blocks requests.
    */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
@@ -605,7 +612,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns, by slot, the ranges that other nodes are currently copying. This node suspends its writes to those ranges.
+   * Returns, by slot, the ranges that other nodes are currently copying. This node suspends its
+   * writes to those ranges.
    */
   public Map<Integer, List<SectorRange>> windows() {
     return suspended.windows();
@@ -614,7 +622,7 @@ public final class MirrorArray implements Closeable {
   /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
   public List<String> availableDisks() {
     return members.current().receiving().stream()
-        .map(Leg::member)
+        .map(MirrorLeg::member)
         .filter(member -> member.device().isAvailable())
         .map(Member::disk)
         .toList();
@@ -642,7 +650,7 @@ public final class MirrorArray implements Closeable {
         set.legs().stream().map(MirrorArray::status).collect(toImmutableList()));
   }
 
-  private static ArrayStatus.MemberStatus status(Leg leg) {
+  private static ArrayStatus.MemberStatus status(MirrorLeg leg) {
     Member member = leg.member();
     return new ArrayStatus.MemberStatus(
         member.disk(),
@@ -732,9 +740,12 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the superblocks are marked clean if all members are identical. Any copying must already have stopped. The interrupt status is preserved.
+   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the
+   * superblocks are marked clean if all members are identical. Any copying must already have
+   * stopped. The interrupt status is preserved.
    *
-   * <p>This method waits only a few seconds for an unresponsive disk, even if that disk is the last member.
+   * <p>This method waits only a few seconds for an unresponsive disk, even if that disk is the last
+   * member.
    */
   @Override
   public void close() throws IOException {
@@ -744,17 +755,21 @@ public final class MirrorArray implements Closeable {
         finishChecksums();
       }
     } finally {
-      if (!cluster.isShared()) { // A shared array needs no flush here, because it stores the causes of failures before each member change.
+      if (!cluster
+          .isShared()) { // A shared array needs no flush here, because it stores the causes of
+                         // failures before each member change.
         members.failures().flush();
       }
     }
   }
 
   /**
-   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link #close} calls this method for an array that is not shared. For a shared array, the caller must call this method before acquiring the cluster token.
+   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link
+   * #close} calls this method for an array that is not shared. For a shared array, the caller must
+   * call this method before acquiring the cluster token.
    */
   public void finishChecksums() {
-    new FinalFill(checksums.work(), scrubbing, cluster, env.ticker()).run();
+    new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();
   }
 
   /** Returns whether the array was closed with all client writes on stable storage. */
@@ -762,9 +777,7 @@ public final class MirrorArray implements Closeable {
     return use.stoppedDurably();
   }
 
-  /**
-   * Returns whether the storage has lost client writes and no flush has succeeded since then.
-   */
+  /** Returns whether the storage has lost client writes and no flush has succeeded since then. */
   public boolean hasLost() {
     return writes.hasLost();
   }

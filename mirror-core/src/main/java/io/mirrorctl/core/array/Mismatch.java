@@ -6,7 +6,9 @@ import java.util.Optional;
 
 /**
  * A range in which the in-sync members differ or do not match their checksums.
- * @param range the sectors of the array; {@code groups} and {@code wrong} apply to every sector in the range
+ *
+ * @param range the sectors of the array; {@code groups} and {@code wrong} apply to every sector in
+ *     the range
  * @param groups the members' disks, grouped by identical contents
  * @param wrong the disks that do not match the checksums; empty if there are no checksums
  */

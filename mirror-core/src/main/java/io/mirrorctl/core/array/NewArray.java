@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
-import io.mirrorctl.core.format.SetName;
+import io.mirrorctl.core.format.SuperblockArrayName;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
@@ -46,7 +46,7 @@ public record NewArray(
    * @throws IllegalArgumentException if a value is invalid; the message says which
    */
   public NewArray {
-    SetName.validationError(name)
+    SuperblockArrayName.validationError(name)
         .ifPresent(reason -> {
           throw new IllegalArgumentException(reason);
         });
@@ -123,8 +123,11 @@ public record NewArray(
   }
 
   /**
-   * Returns a copy with checksums, which occupy a thousandth of each disk. Data that does not match its checksum is repaired from another disk.
-   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED}, and verifies no reads
+   * Returns a copy with checksums, which occupy a thousandth of each disk. Data that does not match
+   * its checksum is repaired from another disk.
+   *
+   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED},
+   *     and verifies no reads
    */
   public NewArray withChecksums(Checksums.Verify reads) {
     return new NewArray(
@@ -147,8 +150,8 @@ public record NewArray(
     var request =
         new ArrayCreation.Request(
             cluster
-                .map(shared -> SetName.inSuperblock(shared, name))
-                .orElseGet(() -> SetName.onHost(HostName.local(), name)),
+                .map(shared -> SuperblockArrayName.inSuperblock(shared, name))
+                .orElseGet(() -> SuperblockArrayName.onHost(HostName.local(), name)),
             open.subList(0, disks.size()),
             open.subList(disks.size(), open.size()),
             List.of(),

@@ -13,7 +13,10 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The specification of an array on two or more new files. The files are sparse and zero-filled, and therefore need no resync. This class is intended for programs that demonstrate, benchmark or test an array rather than store data in it.
+ * The specification of an array on two or more new files. The files are sparse and zero-filled, and
+ * therefore need no resync. This class is intended for programs that demonstrate, benchmark or test
+ * an array rather than store data in it.
+ *
  * @param files the files in role order; they must be empty or not exist yet
  * @param fileBytes the size of each file
  * @param arrayBytes the size of the array; 0 for all available space

@@ -3,7 +3,8 @@ package io.mirrorctl.core.array;
 import java.io.IOException;
 
 /**
- * Thrown when a change to the members of a clustered array was not made because another node cannot apply the change.
+ * Thrown when a change to the members of a clustered array was not made because another node cannot
+ * apply the change.
  */
 public final class RefusedByPeerException extends IOException {
   private static final long serialVersionUID = 1L;

@@ -1,19 +1,19 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumRequests;
+import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
+import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.MemberImages;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.MemberWrite;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
@@ -34,33 +34,36 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The scrubber of an array. The scrubber compares all in-sync members in a range with each other and with their checksums, and repairs them on request. A block that is identical on all members but has no checksum receives one. The range is locked during the comparison, so the comparison never sees a partial write.
+ * The scrubber of an array. The scrubber compares all in-sync members in a range with each other
+ * and with their checksums, and repairs them on request. A block that is identical on all members
+ * but has no checksum receives one. The range is locked during the comparison, so the comparison
+ * never sees a partial write.
  *
  * <p>Threading: thread-safe.
  */
 public final class Scrubbing {
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final MemberChanges members;
   private final MemberImages.Reader reader;
-  private final ChecksumRequests requests;
+  private final ChecksumIoInterceptor requests;
   private final BadBlockRepair badBlocks;
-  private final ReadSelection policy;
+  private final ReadBalancingStrategy policy;
   private final WriteIntentBitmap bitmap;
   private final ArrayChecksums checksums;
 
   Scrubbing(
-      ReadSelection policy,
-      LargestSector unit,
+      ReadBalancingStrategy policy,
+      MaxMemberSectorSize unit,
       MemberChanges members,
       RangeLock ranges,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       MemberImages.Reader reader,
       BadBlockRepair badBlocks,
       ArrayChecksums checksums,
-      ChecksumRequests requests) {
+      ChecksumIoInterceptor requests) {
     this.unit = unit;
     this.ranges = ranges;
     this.writes = writes;
@@ -79,21 +82,21 @@ public final class Scrubbing {
     record Off() implements Correction {}
 
     /**
-     * Repairs each block from a member that matches the block's checksum. A block without such a member is only compared.
+     * Repairs each block from a member that matches the block's checksum. A block without such a
+     * member is only compared.
      */
     record Mend() implements Correction {}
 
     /**
-     * Repairs like {@link Mend} where checksums identify the correct copy. Other blocks are repaired from the member that serves reads, so that no reader sees a change.
+     * Repairs like {@link Mend} where checksums identify the correct copy. Other blocks are
+     * repaired from the member that serves reads, so that no reader sees a change.
      */
     record FromReader() implements Correction {}
 
     /** Repairs from the member that the operator specifies, overriding the checksums. */
     record FromDisk(String disk) implements Correction {}
 
-    /**
-     * Returns whether this correction makes all members identical.
-     */
+    /** Returns whether this correction makes all members identical. */
     default boolean isRepair() {
       return this instanceof FromReader || this instanceof FromDisk;
     }
@@ -105,14 +108,15 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the next range to check from the given sector. The range is at most one read unit, extended to whole member sectors, and is empty at the end of the array.
+   * Returns the next range to check from the given sector. The range is at most one read unit,
+   * extended to whole member sectors, and is empty at the end of the array.
    */
   public SectorRange next(long from) {
     long size = sizeSectors();
     if (from >= size) {
       return new SectorRange(from, from);
     }
-    long readUnit = ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long readUnit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
     return whole(new SectorRange(from, Math.min((from / readUnit + 1) * readUnit, size)));
   }
 
@@ -134,14 +138,12 @@ public final class Scrubbing {
     return Optional.of(new SectorRange(from, Math.max(from + 1, last.end())));
   }
 
-  /**
-   * Returns the sector at which an interrupted check resumes, or 0 if the last check completed.
-   */
+  /** Returns the sector at which an interrupted check resumes, or 0 if the last check completed. */
   public long resumePosition() throws IOException {
     checksums.damage().refresh();
     long sector = checksums.damage().findings().checkPosition();
     return sector < sizeSectors()
-        ? sector - sector % (ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES)
+        ? sector - sector % (ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES)
         : 0;
   }
 
@@ -177,7 +179,7 @@ public final class Scrubbing {
   public List<Mismatch> fill(SectorRange range) throws IOException {
     try (var _ = ranges.acquire(range)) {
       List<Mismatch> mismatches = List.of();
-      ActiveChecksums kept = checksums.kept().orElse(null);
+      ChecksumComponents kept = checksums.kept().orElse(null);
       if (kept != null) {
         try {
           mismatches = checkParts(range, new Correction.Mend());
@@ -207,10 +209,11 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns whether, according to the bad-block logs, fewer than two members have valid data for this range, so that there is nothing to compare.
+   * Returns whether, according to the bad-block logs, fewer than two members have valid data for
+   * this range, so that there is nothing to compare.
    */
   private boolean hasSingleCopy(SectorRange part) {
-    List<Leg> all = members.current().inSync();
+    List<MirrorLeg> all = members.current().inSync();
     long holders =
         all.stream()
             .filter(leg -> leg.member().canRead(part.startBytes(), part.lengthBytes()))
@@ -219,28 +222,28 @@ public final class Scrubbing {
   }
 
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     BlockChecksums expected = kept == null ? BlockChecksums.EMPTY : kept.lookup().expected(range);
     try (MemberImages copies = reader.read(range, !expected.contradictsZeroes())) {
       BlockChecksums common = kept == null ? BlockChecksums.EMPTY : copies.common();
-      ChecksumVerifier.Evaluation judgement =
+      ChecksumVerifier.Evaluation evaluation =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
               ? new ChecksumVerifier.Evaluation(BlockChecksums.EMPTY, new TreeMap<>())
-              : kept.verifier().judge(copies);
-      List<Mismatch> found = compare(copies, judgement.wrong());
+              : kept.verifier().evaluate(copies);
+      List<Mismatch> found = compare(copies, evaluation.wrong());
       List<Mismatch> left = found;
-      if (!judgement.wrong().isEmpty()
+      if (!evaluation.wrong().isEmpty()
           && (correction instanceof Correction.Mend
               || correction instanceof Correction.FromReader)) {
-        kept.verifier().mend(copies, judgement);
-        left = compare(copies, copies.mismatches(judgement.values()));
+        kept.verifier().repair(copies, evaluation);
+        left = compare(copies, copies.mismatches(evaluation.values()));
       } else if (kept != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
         kept.verifier()
             .record(
                 copies,
-                judgement.wrong().isEmpty()
-                    ? kept.verifier().judge(copies).values()
-                    : judgement.values());
+                evaluation.wrong().isEmpty()
+                    ? kept.verifier().evaluate(copies).values()
+                    : evaluation.values());
       }
       if (correction.isRepair() && !left.isEmpty()) {
         correct(range, left, copies.images(), correction);
@@ -264,7 +267,7 @@ public final class Scrubbing {
    *
    * @param wrong the members that do not match their checksums, by block
    */
-  private List<Mismatch> compare(MemberImages copies, SortedMap<Long, List<Leg>> wrong) {
+  private List<Mismatch> compare(MemberImages copies, SortedMap<Long, List<MirrorLeg>> wrong) {
     List<Mismatch> found = new ArrayList<>();
     if (wrong.isEmpty() && copies.areEqual()) {
       return found;
@@ -289,7 +292,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Removes a repaired range from the damage record. After a repair, the remaining copy is correct by definition.
+   * Removes a repaired range from the damage record. After a repair, the remaining copy is correct
+   * by definition.
    */
   private void acceptDamage(SectorRange range) {
     checksums.wrongData().stamps().changed(range);
@@ -300,7 +304,7 @@ public final class Scrubbing {
   }
 
   private static ImmutableList<ImmutableList<String>> groups(
-      long sector, Map<Leg, ByteBuffer> images) {
+      long sector, Map<MirrorLeg, ByteBuffer> images) {
     Map<ByteBuffer, List<String>> groups = new LinkedHashMap<>();
     images.forEach((leg, image) ->
         groups
@@ -318,10 +322,10 @@ public final class Scrubbing {
   private void correct(
       SectorRange range,
       List<Mismatch> mismatches,
-      Map<Leg, ByteBuffer> images,
+      Map<MirrorLeg, ByteBuffer> images,
       Correction correction)
       throws IOException {
-    Leg source = source(range, images, correction);
+    MirrorLeg source = source(range, images, correction);
     SectorRange differing =
         new SectorRange(mismatches.getFirst().range().start(), mismatches.getLast().range().end());
     bitmap.startWrite(differing);
@@ -329,7 +333,7 @@ public final class Scrubbing {
     try {
       ByteBuffer good = images.get(source);
       Runnable note = requests.writing(range.startBytes(), good);
-      LegIo.LegOperation toOthers =
+      ParallelMemberIo.LegOperation toOthers =
           leg -> {
             if (leg.member() != source.member()) {
               leg.member().write(range.startBytes(), good.duplicate(), WriteOption.NONE);
@@ -347,14 +351,15 @@ public final class Scrubbing {
 
   private boolean isBadOn(String disk, SectorRange range) {
     return members.current().inSync().stream()
-        .map(Leg::member)
+        .map(MirrorLeg::member)
         .anyMatch(member ->
             member.disk().equals(disk) && !member.canRead(range.startBytes(), range.lengthBytes()));
   }
 
-  private Leg source(SectorRange range, Map<Leg, ByteBuffer> images, Correction correction)
+  private MirrorLeg source(
+      SectorRange range, Map<MirrorLeg, ByteBuffer> images, Correction correction)
       throws ArrayException {
-    Optional<Leg> source =
+    Optional<MirrorLeg> source =
         switch (correction) {
           case Correction.FromDisk from when !isBadOn(from.disk(), range) ->
               images.keySet().stream()
@@ -363,7 +368,7 @@ public final class Scrubbing {
           default ->
               policy.choose(
                   members.current(),
-                  range.startBytes() / ReadSelection.UNIT_BYTES,
+                  range.startBytes() / ReadBalancingStrategy.UNIT_BYTES,
                   !bitmap.isAnyNeeded(range),
                   leg -> images.containsKey(leg) && !members.isCondemned(leg.member()));
         };

@@ -45,7 +45,7 @@ public interface SearchTime {
       env.sleep(REST);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while a disk was announced");
+      throw new InterruptedIOException("interrupted while announcing a disk to the other nodes");
     }
   }
 }

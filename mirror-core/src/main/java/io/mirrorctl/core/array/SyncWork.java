@@ -1,13 +1,13 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.sync.RangeCopy;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -16,9 +16,13 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The pending resync and rebuild work of an array, which is copied one range at a time. The resync package decides when and how fast to copy.
+ * The pending resync and rebuild work of an array, which is copied one range at a time. The resync
+ * package decides when and how fast to copy.
  *
- * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk, that chunk is copied to every member that receives writes. A member that is being rebuilt receives everything above its recovery_offset. After a bitmap-based re-add, the member receives only the chunks that are marked in the bitmap.
+ * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk,
+ * that chunk is copied to every member that receives writes. A member that is being rebuilt
+ * receives everything above its recovery_offset. After a bitmap-based re-add, the member receives
+ * only the chunks that are marked in the bitmap.
  *
  * <p>Threading: one thread at a time runs passes. Any thread may call {@link #isIdle}.
  */
@@ -33,22 +37,22 @@ public final class SyncWork {
   }
 
   private final MemberChanges members;
-  private final LargestSector unit;
-  private final SyncGate syncGate;
-  private final MemberWrites writes;
+  private final MaxMemberSectorSize unit;
+  private final SyncThreadGate syncGate;
+  private final MemberWriteDispatcher writes;
   private final RangeCopy copy;
-  private final SlotStorage storage;
+  private final BitmapSlotStorage storage;
   private final ArrayChecksums checksums;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
 
   SyncWork(
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       MemberChanges members,
-      SyncGate syncGate,
-      MemberWrites writes,
+      SyncThreadGate syncGate,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      SlotStorage storage,
+      BitmapSlotStorage storage,
       ClusterPort cluster,
       RangeCopy copy,
       ArrayChecksums checksums) {
@@ -74,9 +78,7 @@ public final class SyncWork {
     return set.recovering().isEmpty() && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
-  /**
-   * Returns whether a spare may be about to replace a lost member, which would start a rebuild.
-   */
+  /** Returns whether a spare may be about to replace a lost member, which would start a rebuild. */
   public boolean awaitsSpare() {
     return members.vacant().areBeingFilled();
   }
@@ -94,7 +96,7 @@ public final class SyncWork {
     long losses = members.losses();
     long deaths = cluster.deaths();
     MemberSet set = members.current();
-    List<Leg> recovering = set.recovering();
+    List<MirrorLeg> recovering = set.recovering();
     // The bitmaps of dead nodes have not been adopted yet.
     boolean tooEarly = deaths < 0 && !recovering.isEmpty();
     if ((recovering.isEmpty() && isIdle()) || tooEarly || !syncGate.take()) {
@@ -118,7 +120,8 @@ public final class SyncWork {
   }
 
   /**
-   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node may have written without the rebuilt member, or may have left partly written.
+   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node may have
+   * written without the rebuilt member, or may have left partly written.
    */
   private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {
@@ -137,7 +140,8 @@ public final class SyncWork {
   }
 
   /**
-   * Returns whether a change of members is waiting for the current pass to end. Such a change makes the pass outdated.
+   * Returns whether a change of members is waiting for the current pass to end. Such a change makes
+   * the pass outdated.
    */
   public boolean isHeld() {
     return syncGate.isHeld();

@@ -8,25 +8,35 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The periodic sweep that clears the bits of chunks that have been idle for a while.
  *
- * <p>The counter of an idle chunk is 2. One pass lowers the counter to 1, and a later pass lowers the counter to 0 and clears the bit. Only a pass lowers a counter to 1. If a counter is 1 both before and after the members are flushed, the chunk was therefore neither written nor copied in between. Everything ever written to the chunk is then on stable storage on all members. A counter can also rise to 1 during the flush, when its bit is set {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing such a bit is safe too, because the chunk has not been written since the bit was clear.
+ * <p>The counter of an idle chunk is 2. One pass lowers the counter to 1, and a later pass lowers
+ * the counter to 0 and clears the bit. Only a pass lowers a counter to 1. If a counter is 1 both
+ * before and after the members are flushed, the chunk was therefore neither written nor copied in
+ * between. Everything ever written to the chunk is then on stable storage on all members. A counter
+ * can also rise to 1 during the flush, when its bit is set {@linkplain SequentialWritePredictor
+ * ahead of a predicted write}. Clearing such a bit is safe too, because the chunk has not been
+ * written since the bit was clear.
  *
- * <p>A pass writes a {@link io.mirrorctl.core.format.Trace} to the members if a write has ended since the previous pass. A pass also writes a trace before clearing bits. A disk that was reverted to an earlier state therefore either has an older trace, or lacks only the data written since the last pass.
+ * <p>A pass writes a {@link io.mirrorctl.core.format.WriteTraceCounter} to the members if a write
+ * has ended since the previous pass. A pass also writes a trace before clearing bits. A disk that
+ * was reverted to an earlier state therefore either has an older trace, or lacks only the data
+ * written since the last pass.
  *
- * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one page of counters at a time.
+ * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
+ * page of counters at a time.
  */
 final class BitmapSweep {
   private final ReentrantLock lock;
-  private final DurableSlot slot;
+  private final PersistedBitmapSlot slot;
   private final ChunkCounters counters;
   private final BitmapStorage storage;
-  private final TraceScheduler trail;
+  private final WriteTraceScheduler trail;
 
   BitmapSweep(
       ReentrantLock lock,
-      DurableSlot slot,
+      PersistedBitmapSlot slot,
       ChunkCounters counters,
       BitmapStorage storage,
-      TraceScheduler trail) {
+      WriteTraceScheduler trail) {
     this.lock = lock;
     this.slot = slot;
     this.counters = counters;
@@ -71,8 +81,8 @@ final class BitmapSweep {
 
   private boolean anyToClear() {
     for (int number = 0; number < counters.pages(); number++) {
-      CounterPage page = counters.page(number);
-      for (int i = 0; page != null && page.isPending() && i < CounterPage.CHUNKS; i++) {
+      ChunkCounterPage page = counters.page(number);
+      for (int i = 0; page != null && page.isPending() && i < ChunkCounterPage.CHUNKS; i++) {
         if (page.word(i) == 1) {
           return true;
         }
@@ -82,7 +92,8 @@ final class BitmapSweep {
   }
 
   /**
-   * Flushes the members and updates the trace and the header, as required before bits are cleared. Returns the event count at which bits may be cleared, or empty if clearing is not allowed.
+   * Flushes the members and updates the trace and the header, as required before bits are cleared.
+   * Returns the event count at which bits may be cleared, or empty if clearing is not allowed.
    */
   private OptionalLong prepareToClear() throws IOException {
     OptionalLong events = clearableAtEvents();
@@ -127,7 +138,7 @@ final class BitmapSweep {
 
   private void step(OptionalLong permission) {
     for (int number = 0; number < counters.pages(); number++) {
-      CounterPage page = counters.page(number);
+      ChunkCounterPage page = counters.page(number);
       if (page != null && page.isPending()) {
         lock.lock();
         try {
@@ -140,7 +151,7 @@ final class BitmapSweep {
   }
 
   /** Lowers the idle counters of one page. The caller must hold the lock. */
-  private void step(int number, CounterPage page, OptionalLong permission) {
+  private void step(int number, ChunkCounterPage page, OptionalLong permission) {
     if (counters.page(number) != page) {
       return; // The array has shrunk.
     }
@@ -151,10 +162,10 @@ final class BitmapSweep {
     page.beginSweep();
     boolean inUse = false;
     boolean idle = false;
-    for (int i = 0; i < CounterPage.CHUNKS; i++) {
+    for (int i = 0; i < ChunkCounterPage.CHUNKS; i++) {
       int word = page.word(i);
       if (word == 1 && mayClear && page.clear(i)) {
-        slot.clear((long) number * CounterPage.CHUNKS + i);
+        slot.clear((long) number * ChunkCounterPage.CHUNKS + i);
         continue;
       }
       if (word == 2) {

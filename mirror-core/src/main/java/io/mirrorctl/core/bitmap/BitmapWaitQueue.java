@@ -12,9 +12,11 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A queue of asynchronous writes that are waiting for their bits to become durable. Writes whose bits become durable together are started together.
+ * A queue of asynchronous writes that are waiting for their bits to become durable. Writes whose
+ * bits become durable together are started together.
  *
- * <p>Threading: the caller must hold the bitmap's lock, except for {@link #begin} and {@link #beginAsync}.
+ * <p>Threading: the caller must hold the bitmap's lock, except for {@link #begin} and {@link
+ * #beginAsync}.
  */
 final class BitmapWaitQueue {
   private static final System.Logger LOG = System.getLogger(BitmapWaitQueue.class.getName());
@@ -24,9 +26,7 @@ final class BitmapWaitQueue {
   private final Env env;
   private final List<Parked> parked = new ArrayList<>();
 
-  /**
-   * The writes that have finished waiting and are ready to be added to a batch.
-   */
+  /** The writes that have finished waiting and are ready to be added to a batch. */
   private final Queue<Consumer<Batch>> ready = new ConcurrentLinkedQueue<>();
 
   BitmapWaitQueue(Env env) {

@@ -3,7 +3,9 @@ package io.mirrorctl.core.bitmap;
 import io.mirrorctl.core.block.Batch;
 
 /**
- * An asynchronous write that has been counted in the bitmap and is waiting for the bits of its chunks to become durable. The waiter is notified of the outcome exactly once. Neither method may block.
+ * An asynchronous write that has been counted in the bitmap and is waiting for the bits of its
+ * chunks to become durable. The waiter is notified of the outcome exactly once. Neither method may
+ * block.
  */
 public interface BitmapWaiter {
   /**

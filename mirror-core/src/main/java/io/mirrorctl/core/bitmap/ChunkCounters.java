@@ -7,22 +7,22 @@ import java.util.concurrent.atomic.AtomicReferenceArray;
  * A counter for each chunk of the array. The counters are stored in pages, and a page exists only
  * while one of its counters is nonzero.
  *
- * <p>Threading: any thread may read counters and make the updates that {@link CounterPage} allows.
- * Pages are added and removed under the bitmap's lock.
+ * <p>Threading: any thread may read counters and make the updates that {@link ChunkCounterPage}
+ * allows. Pages are added and removed under the bitmap's lock.
  */
 final class ChunkCounters {
-  private volatile AtomicReferenceArray<CounterPage> pages;
+  private volatile AtomicReferenceArray<ChunkCounterPage> pages;
 
   ChunkCounters(long chunks) {
     pages = new AtomicReferenceArray<>(pagesFor(chunks));
   }
 
   private static int pagesFor(long chunks) {
-    return Math.toIntExact(Math.ceilDiv(chunks, CounterPage.CHUNKS));
+    return Math.toIntExact(Math.ceilDiv(chunks, ChunkCounterPage.CHUNKS));
   }
 
   static int indexOf(long chunk) {
-    return (int) (chunk % CounterPage.CHUNKS);
+    return (int) (chunk % ChunkCounterPage.CHUNKS);
   }
 
   int pages() {
@@ -32,24 +32,24 @@ final class ChunkCounters {
   /**
    * Returns a page, or null if it does not exist or is beyond the end of an array that has shrunk.
    */
-  CounterPage page(int number) {
-    AtomicReferenceArray<CounterPage> now = pages;
+  ChunkCounterPage page(int number) {
+    AtomicReferenceArray<ChunkCounterPage> now = pages;
     return number < now.length() ? now.get(number) : null;
   }
 
   /** Returns the page of a chunk, or null if all counters of that page are zero. */
-  CounterPage pageOf(long chunk) {
-    return page((int) (chunk / CounterPage.CHUNKS));
+  ChunkCounterPage pageOf(long chunk) {
+    return page((int) (chunk / ChunkCounterPage.CHUNKS));
   }
 
   /**
    * Returns the page of a chunk, creating it if necessary. The caller must hold the bitmap's lock.
    */
-  CounterPage ensurePageOf(long chunk) {
-    int number = (int) (chunk / CounterPage.CHUNKS);
-    CounterPage page = pages.get(number);
+  ChunkCounterPage ensurePageOf(long chunk) {
+    int number = (int) (chunk / ChunkCounterPage.CHUNKS);
+    ChunkCounterPage page = pages.get(number);
     if (page == null) {
-      page = new CounterPage();
+      page = new ChunkCounterPage();
       pages.set(number, page);
     }
     return page;
@@ -61,7 +61,7 @@ final class ChunkCounters {
   }
 
   int word(long chunk) {
-    CounterPage page = pageOf(chunk);
+    ChunkCounterPage page = pageOf(chunk);
     return page == null ? 0 : page.word(indexOf(chunk));
   }
 
@@ -72,17 +72,17 @@ final class ChunkCounters {
 
   /** Counts one more writer, unless the counter is zero or saturated. */
   boolean begin(long chunk) {
-    CounterPage page = pageOf(chunk);
+    ChunkCounterPage page = pageOf(chunk);
     return page != null && page.begin(indexOf(chunk));
   }
 
   /** Returns the first chunk at or after the given chunk that needs to be copied. */
   OptionalLong nextNeeded(long from, long chunks) {
     for (long chunk = from; chunk < chunks; ) {
-      CounterPage page = pageOf(chunk);
+      ChunkCounterPage page = pageOf(chunk);
       if (page == null) {
-        chunk += CounterPage.CHUNKS - indexOf(chunk);
-      } else if ((page.word(indexOf(chunk)) & CounterPage.NEEDED) != 0) {
+        chunk += ChunkCounterPage.CHUNKS - indexOf(chunk);
+      } else if ((page.word(indexOf(chunk)) & ChunkCounterPage.NEEDED) != 0) {
         return OptionalLong.of(chunk);
       } else {
         chunk++;
@@ -95,9 +95,9 @@ final class ChunkCounters {
   long needed() {
     long needed = 0;
     for (int number = 0; number < pages.length(); number++) {
-      CounterPage page = pages.get(number);
-      for (int i = 0; page != null && i < CounterPage.CHUNKS; i++) {
-        needed += CounterPage.isNeeded(page.word(i)) ? 1 : 0;
+      ChunkCounterPage page = pages.get(number);
+      for (int i = 0; page != null && i < ChunkCounterPage.CHUNKS; i++) {
+        needed += ChunkCounterPage.isNeeded(page.word(i)) ? 1 : 0;
       }
     }
     return needed;
@@ -105,11 +105,11 @@ final class ChunkCounters {
 
   /** Returns whether a write is in flight in the given chunk or any later chunk. */
   boolean isWritingFrom(long chunk) {
-    for (int number = (int) (chunk / CounterPage.CHUNKS); number < pages(); number++) {
-      CounterPage page = page(number);
-      int first = number == chunk / CounterPage.CHUNKS ? indexOf(chunk) : 0;
-      for (int i = first; page != null && i < CounterPage.CHUNKS; i++) {
-        if (CounterPage.isWriting(page.word(i))) {
+    for (int number = (int) (chunk / ChunkCounterPage.CHUNKS); number < pages(); number++) {
+      ChunkCounterPage page = page(number);
+      int first = number == chunk / ChunkCounterPage.CHUNKS ? indexOf(chunk) : 0;
+      for (int i = first; page != null && i < ChunkCounterPage.CHUNKS; i++) {
+        if (ChunkCounterPage.isWriting(page.word(i))) {
           return true;
         }
       }
@@ -123,13 +123,13 @@ final class ChunkCounters {
    */
   void resize(long chunks) {
     var old = pages;
-    var resized = new AtomicReferenceArray<CounterPage>(pagesFor(chunks));
+    var resized = new AtomicReferenceArray<ChunkCounterPage>(pagesFor(chunks));
     for (int i = 0; i < Math.min(old.length(), resized.length()); i++) {
       resized.set(i, old.get(i));
     }
     int rest = indexOf(chunks);
-    CounterPage last = rest == 0 ? null : resized.get(resized.length() - 1);
-    for (int i = rest; last != null && i < CounterPage.CHUNKS; i++) {
+    ChunkCounterPage last = rest == 0 ? null : resized.get(resized.length() - 1);
+    for (int i = rest; last != null && i < ChunkCounterPage.CHUNKS; i++) {
       last.drop(i);
     }
     pages = resized;

@@ -5,7 +5,8 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * A set of flags, one per chunk. A flag is cleared only by a successful copy of the chunk that started after the flag was set.
+ * A set of flags, one per chunk. A flag is cleared only by a successful copy of the chunk that
+ * started after the flag was set.
  *
  * <p>Threading: any thread.
  */
@@ -13,7 +14,8 @@ final class ChunkFlags {
   private final BitSet waiting = new BitSet();
 
   /**
-   * The flagged chunks that are being copied. A BitSet would be slow here, because clearing its only bit takes time proportional to the bit's index.
+   * The flagged chunks that are being copied. A BitSet would be slow here, because clearing its
+   * only bit takes time proportional to the bit's index.
    */
   private final Set<Long> copying = new HashSet<>();
 

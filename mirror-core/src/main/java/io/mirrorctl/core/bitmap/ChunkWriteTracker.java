@@ -8,24 +8,32 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A tracker that counts the writes in flight in each chunk, and makes each write wait until its bits are durable.
+ * A tracker that counts the writes in flight in each chunk, and makes each write wait until its
+ * bits are durable.
  *
- * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep for two reasons. First, a counter changes from zero only under the lock. A write therefore either increments a nonzero counter with compare-and-set, which prevents the sweep from clearing the bit, or sets the bit again under the lock. Second, a bit stops being stable (durably set) only when a page image without the bit is encoded. That encoding happens under the lock, while the chunk's counter is zero. If a write has been counted and then finds its bit stable, the bit therefore stays stable.
+ * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep
+ * for two reasons. First, a counter changes from zero only under the lock. A write therefore either
+ * increments a nonzero counter with compare-and-set, which prevents the sweep from clearing the
+ * bit, or sets the bit again under the lock. Second, a bit stops being stable (durably set) only
+ * when a page image without the bit is encoded. That encoding happens under the lock, while the
+ * chunk's counter is zero. If a write has been counted and then finds its bit stable, the bit
+ * therefore stays stable.
  *
- * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot deadlock.
+ * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot
+ * deadlock.
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
   private final Condition room;
   private final ChunkCounters counters;
-  private final DurableSlot slot;
+  private final PersistedBitmapSlot slot;
   private final SequentialWritePredictor ahead;
   private final Runnable asking = this::requestPageWrite;
 
   ChunkWriteTracker(
       ReentrantLock lock,
       ChunkCounters counters,
-      DurableSlot slot,
+      PersistedBitmapSlot slot,
       SequentialWritePredictor ahead) {
     this.lock = lock;
     this.room = lock.newCondition();
@@ -40,7 +48,9 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write like {@link #start(long, long)}, but lets the caller decide whether the write is used to predict sequential writes.
+   * Counts a write like {@link #start(long, long)}, but lets the caller decide whether the write is
+   * used to predict sequential writes.
+   *
    * @param leads whether the write may advance a sequence of writes
    */
   void start(long first, long last, boolean leads) throws IOException {
@@ -183,7 +193,7 @@ final class ChunkWriteTracker {
   void end(long first, long last, boolean needed) {
     boolean madeRoom = false;
     for (long chunk = first; chunk <= last; chunk++) {
-      CounterPage page = counters.pageOf(chunk);
+      ChunkCounterPage page = counters.pageOf(chunk);
       Invariant.check(page != null, "a write of chunk %d ended that never started", chunk);
       madeRoom |= page.end(ChunkCounters.indexOf(chunk), needed);
     }

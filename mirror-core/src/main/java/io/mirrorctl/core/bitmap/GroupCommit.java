@@ -33,13 +33,12 @@ import java.util.function.BooleanSupplier;
  */
 final class GroupCommit {
   /**
-   * The maximum number of pages in a batch. These 4 MiB hold the bits for 32 TiB in chunks of 1 MiB.
+   * The maximum number of pages in a batch. These 4 MiB hold the bits for 32 TiB in chunks of 1
+   * MiB.
    */
   private static final int MAX_PAGES_PER_BATCH = 1024;
 
-  /**
-   * The source of the pages' contents. Its methods are called with the bitmap's lock held.
-   */
+  /** The source of the pages' contents. Its methods are called with the bitmap's lock held. */
   interface Source {
     /** Fills the buffer, from 0 to its capacity, with the current contents of the page. */
     void encode(int page, ByteBuffer into);
@@ -82,7 +81,8 @@ final class GroupCommit {
   private boolean requested;
 
   /**
-   * The number of the newest failed batch, or 0 if no batch has failed. {@link #failure} holds the cause.
+   * The number of the newest failed batch, or 0 if no batch has failed. {@link #failure} holds the
+   * cause.
    */
   private long failedBatch;
 
@@ -99,7 +99,7 @@ final class GroupCommit {
   }
 
   /** Schedules a page for the next batch. */
-  void want(int page) {
+  void schedule(int page) {
     wanted.set(page, page < writtenInBatch.length);
   }
 
@@ -148,6 +148,7 @@ final class GroupCommit {
 
   /**
    * Requests that the scheduled pages be written even though no thread waits for them.
+   *
    * @return whether the caller must call {@link #startWriter} after releasing the lock
    */
   boolean requestWrite() {
@@ -208,7 +209,7 @@ final class GroupCommit {
    * Writes the given pages with their current or later contents, and returns when they are durable.
    */
   void write(BitSet pages) throws IOException {
-    pages.stream().forEach(this::want);
+    pages.stream().forEach(this::schedule);
     long since = begun;
     await(() -> pages.stream().allMatch(page -> wasWrittenAfter(since, page)));
   }
@@ -245,7 +246,7 @@ final class GroupCommit {
 
   private static InterruptedIOException interrupted() {
     Thread.currentThread().interrupt();
-    return new InterruptedIOException("interrupted while the write-intent bitmap was written");
+    return new InterruptedIOException("interrupted while writing the write-intent bitmap");
   }
 
   private void checkNotFailedSince(long batch) throws IOException {
@@ -271,14 +272,16 @@ final class GroupCommit {
     try {
       startWriter();
     } catch (RejectedExecutionException e) {
-      throw new IOException("write-intent bitmap not written: the node is stopping", e);
+      throw new IOException(
+          "the write-intent bitmap was not written because the node is stopping", e);
     } finally {
       lock.lock();
     }
   }
 
   /**
-   * Writes batches, and then starts the data writes that waited for the last batch. In this order, a disk that blocks those data writes cannot delay a batch.
+   * Writes batches, and then starts the data writes that waited for the last batch. In this order,
+   * a disk that blocks those data writes cannot delay a batch.
    */
   private void run() {
     try {
@@ -354,7 +357,7 @@ final class GroupCommit {
         }
         firstWrites.pagesWritten();
       } else {
-        batch.forEach(page -> want(page.index()));
+        batch.forEach(page -> schedule(page.index()));
         failedBatch = begun;
         failure = failed;
         firstWrites.failed();

@@ -8,9 +8,9 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.SlotImage;
-import io.mirrorctl.core.format.SlotImage.ChunkRange;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.BitmapSlotImage;
+import io.mirrorctl.core.format.BitmapSlotImage.ChunkRange;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -57,7 +57,8 @@ public final class WriteIntentBitmap {
   private final ReentrantLock sweeping = new ReentrantLock();
 
   /**
-   * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk's flag is set before the chunk is marked as needing a copy.
+   * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk's
+   * flag is set before the chunk is marked as needing a copy.
    */
   private final ChunkFlags untracked = new ChunkFlags();
 
@@ -65,31 +66,34 @@ public final class WriteIntentBitmap {
   private final ChunkFlags extended = new ChunkFlags();
 
   private final ChunkCounters counters;
-  private final DurableSlot slot;
+  private final PersistedBitmapSlot slot;
   private final ChunkWriteTracker writes;
-  private final TraceScheduler trail;
+  private final WriteTraceScheduler traceScheduler;
   private final BitmapSweep sweep;
   private volatile BitmapGeometry geometry;
 
   /**
-   * Creates a bitmap in which no bit is set. The state of the bitmap's copies on the members is treated as unknown.
+   * Creates a bitmap in which no bit is set. The state of the bitmap's copies on the members is
+   * treated as unknown.
+   *
    * @param geometry the array size and chunk size
-   * @param header the header that page 0 will contain from its next write on; it must have the same geometry
+   * @param header the header that page 0 will contain from its next write on; it must have the same
+   *     geometry
    */
   public WriteIntentBitmap(
       BitmapGeometry geometry, BitmapHeader header, BitmapStorage storage, Env env) {
     checkSameGeometry(geometry, header);
     this.geometry = geometry.requireSupported();
     counters = new ChunkCounters(geometry.chunks());
-    slot = new DurableSlot(lock, geometry.chunks(), header, storage, env);
+    slot = new PersistedBitmapSlot(lock, geometry.chunks(), header, storage, env);
     writes =
         new ChunkWriteTracker(
             lock,
             counters,
             slot,
             new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
-    trail = new TraceScheduler(lock, slot, env.ticker());
-    sweep = new BitmapSweep(lock, slot, counters, storage, trail);
+    traceScheduler = new WriteTraceScheduler(lock, slot, env.ticker());
+    sweep = new BitmapSweep(lock, slot, counters, storage, traceScheduler);
   }
 
   private static void checkSameGeometry(BitmapGeometry geometry, BitmapHeader header) {
@@ -102,8 +106,12 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Merges in the bits of this or another slot, as read from a member. Each merged bit is set, and its chunk is marked as needing a copy. The bits are durable only after {@link #rewriteAll}, which must be called before any chunk is copied.
-   * @param bits the bits in the format of {@link SlotImage#bits}, with the same geometry; the buffer's position is not changed, and bits past the last chunk are ignored
+   * Merges in the bits of this or another slot, as read from a member. Each merged bit is set, and
+   * its chunk is marked as needing a copy. The bits are durable only after {@link #rewriteAll},
+   * which must be called before any chunk is copied.
+   *
+   * @param bits the bits in the format of {@link BitmapSlotImage#bits}, with the same geometry; the
+   *     buffer's position is not changed, and bits past the last chunk are ignored
    */
   public void load(ByteBuffer bits) {
     load(geometry, bits);
@@ -119,7 +127,9 @@ public final class WriteIntentBitmap {
 
   /**
    * Adds the bits of a slot, like {@link #load(BitmapGeometry, ByteBuffer)}.
-   * @param tracked whether the bits only identify chunks that must be copied to a new or returning member
+   *
+   * @param tracked whether the bits only identify chunks that must be copied to a new or returning
+   *     member
    */
   public void load(BitmapGeometry of, ByteBuffer bits, boolean tracked) {
     checkArgument(
@@ -161,9 +171,7 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /**
-   * Marks a chunk as needing a copy. The caller must hold the lock.
-   */
+  /** Marks a chunk as needing a copy. The caller must hold the lock. */
   private void need(long chunk) {
     counters.ensurePageOf(chunk).need(ChunkCounters.indexOf(chunk));
   }
@@ -200,9 +208,13 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Starts a write like {@link #startWrite}, but asynchronously, if the bits of the write's chunks are not yet durable. The bits are written on the next {@link Batch#submit}.
-   * @param write notified when the bits are durable or cannot be made durable; in both cases one {@link #endWrite} must follow
-   * @return false, with nothing done, if the write would have to wait for something other than its bits, or need not wait at all
+   * Starts a write like {@link #startWrite}, but asynchronously, if the bits of the write's chunks
+   * are not yet durable. The bits are written on the next {@link Batch#submit}.
+   *
+   * @param write notified when the bits are durable or cannot be made durable; in both cases one
+   *     {@link #endWrite} must follow
+   * @return false, with nothing done, if the write would have to wait for something other than its
+   *     bits, or need not wait at all
    */
   public boolean startFirstWrite(SectorRange range, Batch batch, BitmapWaiter write) {
     BitmapGeometry now = geometry;
@@ -212,7 +224,9 @@ public final class WriteIntentBitmap {
 
   /**
    * Records the end of a write.
-   * @param onAllMembers false if the write failed or did not reach a member that stays in the array; the write's chunks are then marked as needing a copy
+   *
+   * @param onAllMembers false if the write failed or did not reach a member that stays in the
+   *     array; the write's chunks are then marked as needing a copy
    */
   public void endWrite(SectorRange range, boolean onAllMembers) {
     if (range.isEmpty()) {
@@ -224,7 +238,7 @@ public final class WriteIntentBitmap {
     }
     // Record the write before ending it, because the sweep checks for writes in flight before it
     // checks whether a trace is due.
-    trail.wrote();
+    traceScheduler.wrote();
     writes.end(now.firstChunk(range), now.lastChunk(range), !onAllMembers);
   }
 
@@ -233,7 +247,7 @@ public final class WriteIntentBitmap {
    * that an older state of a member is not mistaken for the current state.
    */
   public void flushed() {
-    trail.flushed();
+    traceScheduler.flushed();
   }
 
   /**
@@ -258,7 +272,7 @@ public final class WriteIntentBitmap {
     }
     long last = now.lastChunk(range);
     for (long chunk = now.firstChunk(range); chunk <= last; chunk++) {
-      if (CounterPage.isNeeded(counters.word(chunk))) {
+      if (ChunkCounterPage.isNeeded(counters.word(chunk))) {
         return true;
       }
     }
@@ -266,13 +280,15 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether a chunk of the range needs a copy because of writes with an unknown outcome, as after a crash or a failed write. Chunks that only have to be copied to a returning or new member do not count.
+   * Returns whether a chunk of the range needs a copy because of writes with an unknown outcome, as
+   * after a crash or a failed write. Chunks that only have to be copied to a returning or new
+   * member do not count.
    */
   public boolean hasUntrackedWrites(SectorRange range) {
     long chunkSectors = geometry.chunkSectors();
     long end = range.isEmpty() ? 0 : Math.min(range.end(), geometry.syncSizeSectors());
     for (long chunk = range.start() / chunkSectors; chunk * chunkSectors < end; chunk++) {
-      if (CounterPage.isNeeded(counters.word(chunk)) && untracked.get(chunk)) {
+      if (ChunkCounterPage.isNeeded(counters.word(chunk)) && untracked.get(chunk)) {
         return true;
       }
     }
@@ -280,7 +296,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether the in-sync members may differ in a chunk that needs a copy. If so, the chunk has to be copied between those members too.
+   * Returns whether the in-sync members may differ in a chunk that needs a copy. If so, the chunk
+   * has to be copied between those members too.
    */
   public boolean mayDiffer(long chunk) {
     return untracked.get(chunk) || extended.get(chunk);
@@ -304,7 +321,7 @@ public final class WriteIntentBitmap {
    *     array has shrunk
    */
   public boolean startSync(long chunk) {
-    CounterPage page = counters.pageOf(chunk);
+    ChunkCounterPage page = counters.pageOf(chunk);
     boolean needed = page != null && page.startSync(ChunkCounters.indexOf(chunk));
     if (needed) {
       untracked.copyStarted(chunk);
@@ -314,11 +331,14 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records the end of a chunk's copy. The chunk needs another copy if this copy failed, or if {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked the chunk in the meantime. Does nothing for a chunk that is not being copied.
+   * Records the end of a chunk's copy. The chunk needs another copy if this copy failed, or if
+   * {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked the chunk in the
+   * meantime. Does nothing for a chunk that is not being copied.
+   *
    * @param copied true if all members that currently receive writes hold the same data
    */
   public void endSync(long chunk, boolean copied) {
-    CounterPage page = counters.pageOf(chunk);
+    ChunkCounterPage page = counters.pageOf(chunk);
     if (page != null) {
       page.endSync(ChunkCounters.indexOf(chunk), copied);
       untracked.copyEnded(chunk, copied);
@@ -327,7 +347,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks the chunks of a range as needing a copy, once their bits are durable. If this method throws, the last chunks of the range are not marked.
+   * Marks the chunks of a range as needing a copy, once their bits are durable. If this method
+   * throws, the last chunks of the range are not marked.
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
@@ -351,14 +372,16 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk as needing a copy to a returning member. Call this method once all new writes reach that member.
+   * Marks every dirty chunk as needing a copy to a returning member. Call this method once all new
+   * writes reach that member.
    */
   public void markDirtyNeeded() {
     needDirtyChunks(true);
   }
 
   /**
-   * Marks every dirty chunk as needing a copy, because a member may have lost unflushed writes. This method must be called before the member's next successful flush.
+   * Marks every dirty chunk as needing a copy, because a member may have lost unflushed writes.
+   * This method must be called before the member's next successful flush.
    */
   public void markDirtyUntracked() {
     needDirtyChunks(false);
@@ -371,7 +394,7 @@ public final class WriteIntentBitmap {
       long end = Math.min(chunks, chunk + CHUNKS_PER_STEP);
       lock.lock();
       try {
-        SlotBits bits = slot.bits();
+        BitmapSlotBits bits = slot.bits();
         for (chunk = bits.nextSet(chunk); chunk < end; chunk = bits.nextSet(chunk + 1)) {
           if (!tracked) {
             untracked.set(chunk, chunk);
@@ -385,7 +408,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. A chunk's bit is cleared by the second pass after the chunk was last written or copied. If the array is not in sync at that time, a later pass clears the bit. Bits are cleared only after all members have been flushed and the durable header's events_cleared equals the superblock's event count.
+   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. A chunk's bit is
+   * cleared by the second pass after the chunk was last written or copied. If the array is not in
+   * sync at that time, a later pass clears the bit. Bits are cleared only after all members have
+   * been flushed and the durable header's events_cleared equals the superblock's event count.
    */
   public void sweep() throws IOException {
     sweepWith(BitmapSweep::pass);
@@ -473,15 +499,21 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Passes the current image of every page to a sink, including bits that are not yet durable. The images initialize the bitmap of a new member, which receives all later page writes. Pages that are currently being written to the other members reach the new member later.
-   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that it receives is reused
+   * Passes the current image of every page to a sink, including bits that are not yet durable. The
+   * images initialize the bitmap of a new member, which receives all later page writes. Pages that
+   * are currently being written to the other members reach the new member later.
+   *
+   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that
+   *     it receives is reused
    */
   public void copyTo(PageSink sink) throws IOException {
     update(() -> slot.copyTo(sink));
   }
 
   /**
-   * Fills the buffer, from 0 to its limit, with the current image of page 0. The image may be written to a member at any time, provided that later page writes reach the member after this image. Writing the image does not make any bit count as durable.
+   * Fills the buffer, from 0 to its limit, with the current image of page 0. The image may be
+   * written to a member at any time, provided that later page writes reach the member after this
+   * image. Writing the image does not make any bit count as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
     update(() -> slot.copyPage(0, into));
@@ -525,7 +557,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Adopts the new size after another node has resized the array. The size changes in memory only, and no chunk is marked as needing a copy, because the resizing node is responsible for the new range. Nothing is written or copied during the call, and the members must receive the pages through {@link #copyTo} before I/O resumes.
+   * Adopts the new size after another node has resized the array. The size changes in memory only,
+   * and no chunk is marked as needing a copy, because the resizing node is responsible for the new
+   * range. Nothing is written or copied during the call, and the members must receive the pages
+   * through {@link #copyTo} before I/O resumes.
    */
   public void follow(BitmapGeometry resized) {
     checkArgument(
@@ -565,17 +600,22 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Continues this slot's sequence of traces from the trace that was found on the members. This method must be called before anything is written.
-   * @param atLeast the number of the next trace, unless the trace that was found requires a higher number
+   * Continues this slot's sequence of traces from the trace that was found on the members. This
+   * method must be called before anything is written.
+   *
+   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
+   *     number
    */
-  public void follow(Trace found, long atLeast) {
+  public void follow(WriteTraceCounter found, long atLeast) {
     update(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
-   * Returns the newest trace that all members have at the end of the slot's last page. Returns {@link Trace#NONE} if this bitmap has not written a trace yet or does not write traces.
+   * Returns the newest trace that all members have at the end of the slot's last page. Returns
+   * {@link WriteTraceCounter#NONE} if this bitmap has not written a trace yet or does not write
+   * traces.
    */
-  public Trace trace() {
+  public WriteTraceCounter trace() {
     return slot.ownTrace();
   }
 
@@ -632,7 +672,7 @@ public final class WriteIntentBitmap {
     lock.lock();
     try {
       List<ChunkRange> ranges = new ArrayList<>();
-      SlotBits bits = slot.bits();
+      BitmapSlotBits bits = slot.bits();
       long chunks = geometry.chunks();
       long first = bits.nextSet(fromChunk);
       while (first < chunks && ranges.size() < limit) {

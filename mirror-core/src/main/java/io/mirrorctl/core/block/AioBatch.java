@@ -36,13 +36,12 @@ final class AioBatch implements Batch {
   private static final ByteBuffer EMPTY_BUFFER = ByteBuffer.allocateDirect(0);
 
   /**
-   * The value in {@link #blockers} for requests that cannot block the caller. These requests are submitted first.
+   * The value in {@link #blockers} for requests that cannot block the caller. These requests are
+   * submitted first.
    */
   static final long NON_BLOCKING = -1;
 
-  /**
-   * The value in {@link #blockers} for a request that has been submitted or is about to be.
-   */
+  /** The value in {@link #blockers} for a request that has been submitted or is about to be. */
   private static final long SUBMITTED = Long.MAX_VALUE;
 
   private final AioEngine submissions;
@@ -51,7 +50,7 @@ final class AioBatch implements Batch {
   private final MemorySegment blocks;
   private final MemorySegment pointers;
   private final BooleanSupplier[] permissions = new BooleanSupplier[MAX_REQUESTS];
-  private final Batch others = new PlainBatch();
+  private final Batch others = new DefaultIoBatch();
 
   /**
    * For each request, the ID of the file system or disk that may block the caller, or {@link
@@ -63,7 +62,8 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests have different blockers, so that one blocked file system could delay the requests to other file systems.
+   * Whether the requests have different blockers, so that one blocked file system could delay the
+   * requests to other file systems.
    */
   private boolean severalBlockers;
 
@@ -84,7 +84,8 @@ final class AioBatch implements Batch {
   private int callsSeen;
 
   /**
-   * The number of batches whose completions are left to another thread after a wait for completions has timed out.
+   * The number of batches whose completions are left to another thread after a wait for completions
+   * has timed out.
    */
   private static final int PAUSE = 16;
 
@@ -98,7 +99,9 @@ final class AioBatch implements Batch {
 
   /**
    * Creates an empty batch.
-   * @param takesHolders whether the batch accepts writes to files, which may block the submitting thread
+   *
+   * @param takesHolders whether the batch accepts writes to files, which may block the submitting
+   *     thread
    */
   AioBatch(AioEngine submissions, boolean takesHolders) {
     this.submissions = submissions;
@@ -268,7 +271,9 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Selects the next group of requests to submit, and returns the size of the group. The non-blocking requests form the first group, and each later group contains the requests to one file system or disk.
+   * Selects the next group of requests to submit, and returns the size of the group. The
+   * non-blocking requests form the first group, and each later group contains the requests to one
+   * file system or disk.
    */
   private synchronized int choose() {
     calls++;
@@ -345,7 +350,11 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * A policy that determines whether submitting a request to a file or disk may block the submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking. The flag is not used for writes to files, because the kernel rejects those writes too often. Some drivers, such as the device mapper's thin and encrypted volumes, do not support the flag. Once a disk reports that it does not support the flag, the policy remembers that result.
+   * A policy that determines whether submitting a request to a file or disk may block the
+   * submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking. The flag
+   * is not used for writes to files, because the kernel rejects those writes too often. Some
+   * drivers, such as the device mapper's thin and encrypted volumes, do not support the flag. Once
+   * a disk reports that it does not support the flag, the policy remembers that result.
    *
    * <p>Threading: thread-safe.
    */

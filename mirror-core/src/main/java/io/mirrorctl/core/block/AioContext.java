@@ -31,9 +31,7 @@ final class AioContext {
   /** The number of submitted requests whose completions have not been delivered. */
   private final AtomicInteger inFlight = new AtomicInteger();
 
-  /**
-   * The lock that a thread holds while it fetches and delivers completions.
-   */
+  /** The lock that a thread holds while it fetches and delivers completions. */
   private final ReentrantLock completionLock = new ReentrantLock();
 
   /** Allocated once, because fetched completions must be delivered even if memory is exhausted. */
@@ -136,7 +134,7 @@ final class AioContext {
         inFlight.addAndGet(-count);
         fetched = count;
         currentListener = listener;
-        CompletionBurst.of(deliveryTask);
+        IoCompletionGroup.of(deliveryTask);
       }
       return count;
     } finally {
@@ -238,7 +236,8 @@ final class AioContext {
     }
 
     /**
-     * Takes an idle context, if one is available. The caller must return the context with {@link #give}.
+     * Takes an idle context, if one is available. The caller must return the context with {@link
+     * #give}.
      */
     synchronized Optional<AioContext> take() {
       AioContext used = idle.pollLast();
@@ -254,9 +253,7 @@ final class AioContext {
       }
     }
 
-    /**
-     * Returns a context to the pool. The context must have no requests in flight.
-     */
+    /** Returns a context to the pool. The context must have no requests in flight. */
     synchronized void give(AioContext context) {
       if (closed) {
         context.destroy();

@@ -23,7 +23,8 @@ public final class AioEngine implements Closeable {
   private static final System.Logger LOG = System.getLogger(AioEngine.class.getName());
 
   /**
-   * The maximum number of requests in flight in this process. By default a host allows 65,536 requests for all processes together, and other processes may have reserved some of them.
+   * The maximum number of requests in flight in this process. By default a host allows 65,536
+   * requests for all processes together, and other processes may have reserved some of them.
    */
   private static final int MAX_REQUESTS = 2048;
 
@@ -48,14 +49,16 @@ public final class AioEngine implements Closeable {
   private volatile boolean closing;
 
   /**
-   * The process-wide engine, or empty until it is first needed. Because the engine starts lazily, simulations never use the host's AIO capacity.
+   * The process-wide engine, or empty until it is first needed. Because the engine starts lazily,
+   * simulations never use the host's AIO capacity.
    */
   private static volatile Optional<AioEngine> begun = Optional.empty();
 
   private final AioRequestTable places;
 
   /**
-   * The batches that are currently being submitted and whose submitting thread may be blocked by one of several files.
+   * The batches that are currently being submitted and whose submitting thread may be blocked by
+   * one of several files.
    */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
@@ -142,7 +145,8 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Assists threads that have been blocked by one disk since the last call. Another thread submits the remaining requests of each blocked thread, and delivers the completions on its behalf.
+   * Assists threads that have been blocked by one disk since the last call. Another thread submits
+   * the remaining requests of each blocked thread, and delivers the completions on its behalf.
    */
   public void assistBlockedThreads() {
     for (AioBatch held : submitting) {
@@ -186,12 +190,12 @@ public final class AioEngine implements Closeable {
       Optional<String> refusal = Optional.empty();
       try {
         begun = Optional.of(start(Env.system()));
-        LOG.log(Level.INFO, "disk I/O by Linux AIO");
+        LOG.log(Level.INFO, "disk I/O uses Linux AIO");
       } catch (DeviceException e) { // Rethrowing would permanently prevent all I/O in this process.
         refusal = Optional.of(e.getMessage());
         LOG.log(
             Level.WARNING,
-            "disk I/O uses threads because Linux AIO is refused: {0}",
+            "disk I/O uses threads because Linux AIO is unavailable: {0}",
             e.getMessage());
       }
       ALL = begun;
@@ -218,7 +222,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch of the kind that {@link #batchThatMayWait} creates. The caller must leave the batch empty after use. On a virtual thread or without Linux AIO, the batch does not support files.
+   * Returns the calling thread's own batch of the kind that {@link #batchThatMayWait} creates. The
+   * caller must leave the batch empty after use. On a virtual thread or without Linux AIO, the
+   * batch does not support files.
    */
   public static Batch ofThreadThatMayWait() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
@@ -254,7 +260,7 @@ public final class AioEngine implements Closeable {
     try {
       places.get(place).ended().ended(result);
     } catch (RuntimeException | Error e) {
-      CompletionBurst.report("the completion callback of a request failed", e);
+      IoCompletionGroup.report("the completion callback of a request failed", e);
     }
     if (places.free(place) == 0 && closing) {
       synchronized (places) {
@@ -274,7 +280,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers the completions of the requests that the calling thread has submitted to its own context. If some requests are slow, another thread waits for them, so that no disk blocks the calling thread.
+   * Delivers the completions of the requests that the calling thread has submitted to its own
+   * context. If some requests are slow, another thread waits for them, so that no disk blocks the
+   * calling thread.
    */
   void deliverOwn(AioContext context, ContextPool from) {
     if (context.deliverAll(OWN_WAIT_NANOS, ends)) {
@@ -285,9 +293,12 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers some completions of the requests that the calling thread has submitted to one of the {@link #busy} contexts. If no completion arrives in time, another thread takes over the wait.
+   * Delivers some completions of the requests that the calling thread has submitted to one of the
+   * {@link #busy} contexts. If no completion arrives in time, another thread takes over the wait.
+   *
    * @param nanos how long to wait for a completion
-   * @return what remains; unless more completions remain for the next call, the caller no longer owns the context
+   * @return what remains; unless more completions remain for the next call, the caller no longer
+   *     owns the context
    */
   Remaining deliverSome(AioContext context, long nanos) {
     int all = context.inFlight();
@@ -339,13 +350,18 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * A policy that decides how many completions to wait for at a time. A mirrored write produces two completions at about the same time, and with many requests in flight, several completions can be delivered for the cost of one. However, some requests in flight may be on a slow disk and may not complete for a long time. Each time a wait for several completions times out, the policy therefore delivers completions individually for a longer period.
+   * A policy that decides how many completions to wait for at a time. A mirrored write produces two
+   * completions at about the same time, and with many requests in flight, several completions can
+   * be delivered for the cost of one. However, some requests in flight may be on a slow disk and
+   * may not complete for a long time. Each time a wait for several completions times out, the
+   * policy therefore delivers completions individually for a longer period.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits in which completions are not coalesced, however often coalescing has timed out.
+     * The maximum number of consecutive waits in which completions are not coalesced, however often
+     * coalescing has timed out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 

@@ -13,7 +13,11 @@ import java.util.concurrent.atomic.AtomicLong;
 /**
  * A pool of direct buffers that are aligned to 4096 bytes, as direct I/O requires.
  *
- * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle buffers; callers limit the buffers in use by limiting their requests in flight. If a released buffer exceeds the idle limit, the pool returns its memory to the system immediately and leaves only the address range to the garbage collector. Code that wrongly uses a buffer freed in this way reads zeroes, never another user's data.
+ * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle
+ * buffers; callers limit the buffers in use by limiting their requests in flight. If a released
+ * buffer exceeds the idle limit, the pool returns its memory to the system immediately and leaves
+ * only the address range to the garbage collector. Code that wrongly uses a buffer freed in this
+ * way reads zeroes, never another user's data.
  *
  * <p>Threading: thread-safe.
  */
@@ -59,7 +63,9 @@ public final class AlignedBuffers {
   }
 
   /**
-   * Returns a big-endian buffer with {@code bytes} remaining from position 0. The buffer is not cleared and may contain the data of its previous user.
+   * Returns a big-endian buffer with {@code bytes} remaining from position 0. The buffer is not
+   * cleared and may contain the data of its previous user.
+   *
    * @param bytes from 1 to {@link #LARGEST}
    */
   public ByteBuffer acquire(int bytes) {

@@ -11,17 +11,21 @@ package io.mirrorctl.core.block;
 public interface Batch {
 
   /**
-   * Returns an empty batch for devices that do not need kernel AIO. The batch cannot be used for files.
+   * Returns an empty batch for devices that do not need kernel AIO. The batch cannot be used for
+   * files.
    */
   static Batch withoutFiles() {
-    return new PlainBatch();
+    return new DefaultIoBatch();
   }
 
   /** Returns whether another transfer can be added now. */
   boolean hasRoom();
 
   /**
-   * Registers an action for the next {@link #submit} to run. Devices use this method if they keep their own queue of started transfers. The action runs only once, even if it is registered several times.
+   * Registers an action for the next {@link #submit} to run. Devices use this method if they keep
+   * their own queue of started transfers. The action runs only once, even if it is registered
+   * several times.
+   *
    * @param begin the action, which must neither block nor throw
    */
   void onSubmit(Runnable begin);
@@ -30,16 +34,22 @@ public interface Batch {
   void submit();
 
   /**
-   * Submits the batch like {@link #submit}, for a thread that has nothing to do until the transfers complete. If the transfers complete soon, the calling thread delivers their completions before returning.
+   * Submits the batch like {@link #submit}, for a thread that has nothing to do until the transfers
+   * complete. If the transfers complete soon, the calling thread delivers their completions before
+   * returning.
    */
   default void submitAndDeliver() {
     submit();
   }
 
   /**
-   * Submits the batch like {@link #submit}, for a thread that keeps many transfers in flight. The calling thread delivers some completions now, and the rest in later calls of this method. If no completion arrives in time, another thread delivers the completions.
+   * Submits the batch like {@link #submit}, for a thread that keeps many transfers in flight. The
+   * calling thread delivers some completions now, and the rest in later calls of this method. If no
+   * completion arrives in time, another thread delivers the completions.
+   *
    * @param nanos how long to wait for a completion
-   * @return whether the caller must call this method again, because no other thread delivers the remaining completions
+   * @return whether the caller must call this method again, because no other thread delivers the
+   *     remaining completions
    */
   default boolean submitAndDeliverSome(long nanos) {
     submit();

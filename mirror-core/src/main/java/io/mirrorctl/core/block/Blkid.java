@@ -15,7 +15,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A binding to {@code libblkid.so.1} from util-linux, the library that Linux tools use to identify the contents of a disk. The library is optional and is used only if it is installed on the host.
+ * A binding to {@code libblkid.so.1} from util-linux, the library that Linux tools use to identify
+ * the contents of a disk. The library is optional and is used only if it is installed on the host.
  *
  * <p>Threading: thread-safe; each call uses its own probe.
  */
@@ -26,7 +27,8 @@ final class Blkid {
   private static final int MAX_SIGNATURES = 64;
 
   /**
-   * The suffix that is appended to the name of a partition table type, to distinguish it from a file system type with the same name.
+   * The suffix that is appended to the name of a partition table type, to distinguish it from a
+   * file system type with the same name.
    */
   static final String PARTITIONS = " partition table";
 

@@ -8,15 +8,24 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A fixed-size device that is read and written in blocks: either a member disk, or a whole array as its clients see it.
+ * A fixed-size device that is read and written in blocks: either a member disk, or a whole array as
+ * its clients see it.
  *
- * <p>Units: offsets and lengths are in bytes. A request must be within the device and aligned to {@link BlockSizes#minimum()}. Any other request fails with a {@link DeviceException} of kind {@link IoFailure#INVALID} and leaves the device unchanged.
+ * <p>Units: offsets and lengths are in bytes. A request must be within the device and aligned to
+ * {@link BlockSizes#minimum()}. Any other request fails with a {@link DeviceException} of kind
+ * {@link IoFailure#INVALID} and leaves the device unchanged.
  *
- * <p>Threading: any number of threads may call any method concurrently. Calls block. A thread that is interrupted before its request is submitted gets {@link java.io.InterruptedIOException}, and nothing is written. Once submitted, a request runs to completion regardless of the interrupt status.
+ * <p>Threading: any number of threads may call any method concurrently. Calls block. A thread that
+ * is interrupted before its request is submitted gets {@link java.io.InterruptedIOException}, and
+ * nothing is written. Once submitted, a request runs to completion regardless of the interrupt
+ * status.
  *
- * <p>Ordering: concurrent requests may take effect in any order. Written data is readable as soon as the write returns. The data survives a power failure once a subsequent {@link #flush} has completed, or immediately with {@link WriteOption#DURABLE}.
+ * <p>Ordering: concurrent requests may take effect in any order. Written data is readable as soon
+ * as the write returns. The data survives a power failure once a subsequent {@link #flush} has
+ * completed, or immediately with {@link WriteOption#DURABLE}.
  *
- * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, nothing written since the last successful flush may be assumed to be durable.
+ * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, nothing
+ * written since the last successful flush may be assumed to be durable.
  */
 public interface BlockDevice extends Closeable {
 
@@ -118,14 +127,17 @@ public interface BlockDevice extends Closeable {
   void flush() throws IOException;
 
   /**
-   * Returns how many times acknowledged but unflushed writes may have been lost. The count never decreases. A failed flush reports lost writes to only one user of the device, whereas {@link LostWrites} reports them to every user.
+   * Returns how many times acknowledged but unflushed writes may have been lost. The count never
+   * decreases. A failed flush reports lost writes to only one user of the device, whereas {@link
+   * LostWriteReporter} reports them to every user.
    */
   default long losses() {
     return 0;
   }
 
   /**
-   * Returns the ranges of this device in which this node must wait for other nodes before doing I/O.
+   * Returns the ranges of this device in which this node must wait for other nodes before doing
+   * I/O.
    */
   default SharedRanges ranges() {
     return SharedRanges.NONE;

@@ -21,7 +21,7 @@ final class BlockingIo {
       MemorySegment.ofBuffer(new AlignedBuffers(0).acquire(PIECE)).asReadOnly();
 
   private final String name;
-  private final OpenFile file;
+  private final OpenDeviceFile file;
   private final LongSupplier sizeBytes;
 
   /** Whether RWF_DSYNC works for this file, as far as is known. */
@@ -37,7 +37,7 @@ final class BlockingIo {
    *
    * @param sizeBytes supplies the last known size of the device
    */
-  BlockingIo(String name, OpenFile file, LongSupplier sizeBytes) {
+  BlockingIo(String name, OpenDeviceFile file, LongSupplier sizeBytes) {
     this.name = name;
     this.file = file;
     this.sizeBytes = sizeBytes;
@@ -74,7 +74,9 @@ final class BlockingIo {
   }
 
   /**
-   * Flushes the file. With the page cache, the kernel reports a lost write only once, to a single caller of fdatasync. This method therefore serializes the flushes of a cached file and remembers any failure.
+   * Flushes the file. With the page cache, the kernel reports a lost write only once, to a single
+   * caller of fdatasync. This method therefore serializes the flushes of a cached file and
+   * remembers any failure.
    */
   void sync(int fd) throws DeviceException {
     if (file.direct()) {
@@ -110,7 +112,7 @@ final class BlockingIo {
       if (whole == 0) {
         throw new DeviceException(
             IoFailure.GONE,
-            "%s ends at %d and had %d bytes when it was opened; was it truncated?"
+            "%s ends at %d but had %d bytes when it was opened; it may have been truncated"
                 .formatted(name, offset + done + count, sizeBytes.getAsLong()));
       }
       done += whole;
@@ -140,7 +142,7 @@ final class BlockingIo {
     long done = 0;
     while (done < length) {
       MemorySegment rest = done == 0 ? from : from.asSlice(done);
-      LeasedChange.check();
+      LeaseCheckedWrite.check();
       long count =
           byFlag
               ? Libc.pwriteDurably(fd, rest, offset + done)

@@ -4,9 +4,14 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * A check of whether a client still expects its requests from one connection to be executed. A request can be delayed by overlapping requests. During that delay, the client may abandon the connection, resend the request through another connection, and then send newer requests.
+ * A check of whether a client still expects its requests from one connection to be executed. A
+ * request can be delayed by overlapping requests. During that delay, the client may abandon the
+ * connection, resend the request through another connection, and then send newer requests.
  *
- * <p>When a thread {@linkplain #run executes} a write for a client, the array checks the lease after the write has locked its range and has nothing else to wait for. After the check, newer writes wait until the checked write has completed. A long range of zeroes is written and checked in pieces. For asynchronous transfers, {@link Transfer#mayBegin} performs the same check.
+ * <p>When a thread {@linkplain #run executes} a write for a client, the array checks the lease
+ * after the write has locked its range and has nothing else to wait for. After the check, newer
+ * writes wait until the checked write has completed. A long range of zeroes is written and checked
+ * in pieces. For asynchronous transfers, {@link Transfer#mayBegin} performs the same check.
  */
 public final class ClientLease {
   private static final ScopedValue<ClientLease> CURRENT = ScopedValue.newInstance();

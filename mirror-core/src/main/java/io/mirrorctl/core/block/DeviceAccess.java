@@ -3,21 +3,30 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The mode in which a file or block device is opened, which determines who else may use it at the same time.
+ * The mode in which a file or block device is opened, which determines who else may use it at the
+ * same time.
  *
- * <p>Opening a device for writing places a lock on it, called a claim. A claim is visible to every program on the same host that uses this class, in any process and through any path to the file. On network file systems with locking, a claim is also visible on other hosts. A claim ends when the device is closed or its process dies, but never because another descriptor of the file is closed. A block device is claimed through its device file. If one device has several device files, for example in a container's own {@code /dev}, only exclusive claims apply to all of them.
+ * <p>Opening a device for writing places a lock on it, called a claim. A claim is visible to every
+ * program on the same host that uses this class, in any process and through any path to the file.
+ * On network file systems with locking, a claim is also visible on other hosts. A claim ends when
+ * the device is closed or its process dies, but never because another descriptor of the file is
+ * closed. A block device is claimed through its device file. If one device has several device
+ * files, for example in a container's own {@code /dev}, only exclusive claims apply to all of them.
  *
- * <p>QEMU programs that write to an image are detected too, and they see a claimed file as being in use.
+ * <p>QEMU programs that write to an image are detected too, and they see a claimed file as being in
+ * use.
  */
 public sealed interface DeviceAccess {
 
   /**
-   * Read-only access. A reader takes no lock and does not affect other users, but may see data that those users are changing.
+   * Read-only access. A reader takes no lock and does not affect other users, but may see data that
+   * those users are changing.
    */
   record ReadOnly() implements DeviceAccess {}
 
   /**
-   * Exclusive read-write access. Opening fails with {@link IoFailure#BUSY} while any other claim is held, or while a block device is mounted, used for swap, or part of another device.
+   * Exclusive read-write access. Opening fails with {@link IoFailure#BUSY} while any other claim is
+   * held, or while a block device is mounted, used for swap, or part of another device.
    */
   record Exclusive() implements DeviceAccess {}
 

@@ -8,11 +8,14 @@ import java.nio.channels.ClosedChannelException;
 import java.nio.channels.SeekableByteChannel;
 
 /**
- * A {@link SeekableByteChannel} view of an array or any other {@link BlockDevice}. Use {@link java.nio.channels.Channels} to obtain streams, readers and writers.
+ * A {@link SeekableByteChannel} view of an array or any other {@link BlockDevice}. Use {@link
+ * java.nio.channels.Channels} to obtain streams, readers and writers.
  *
- * <p>Positions and lengths need no alignment. A partial block is read, modified and written back, so different nodes must not write to the same block concurrently unless the array is coherent.
+ * <p>Positions and lengths need no alignment. A partial block is read, modified and written back,
+ * so different nodes must not write to the same block concurrently unless the array is coherent.
  *
- * <p>The channel cannot change the size of the device. Closing the channel flushes its writes and leaves the device open. The channel is thread-safe, and an interrupt does not close it.
+ * <p>The channel cannot change the size of the device. Closing the channel flushes its writes and
+ * leaves the device open. The channel is thread-safe, and an interrupt does not close it.
  */
 public final class DeviceChannel implements SeekableByteChannel {
   private final BlockDevice device;
@@ -42,7 +45,8 @@ public final class DeviceChannel implements SeekableByteChannel {
   }
 
   /**
-   * Writes all remaining bytes. If the bytes do not fit on the device, this method throws an exception and writes nothing.
+   * Writes all remaining bytes. If the bytes do not fit on the device, this method throws an
+   * exception and writes nothing.
    */
   @Override
   public synchronized int write(ByteBuffer from) throws IOException {

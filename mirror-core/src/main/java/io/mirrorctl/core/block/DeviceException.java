@@ -41,16 +41,12 @@ public class DeviceException extends IOException {
     return failure;
   }
 
-  /**
-   * Returns whether the device's file does not exist ({@code ENOENT}).
-   */
+  /** Returns whether the device's file does not exist ({@code ENOENT}). */
   public boolean isNoSuchFile() {
     return Errno.ENOENT.is(-errno);
   }
 
-  /**
-   * Returns whether the device's file is on a read-only file system ({@code EROFS}).
-   */
+  /** Returns whether the device's file is on a read-only file system ({@code EROFS}). */
   public boolean isReadOnlyFileSystem() {
     return Errno.EROFS.is(-errno);
   }

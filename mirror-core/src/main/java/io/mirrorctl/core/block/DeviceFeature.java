@@ -17,7 +17,7 @@ public enum DeviceFeature {
   SHARED_FLUSH,
   /**
    * The storage accepts writes only from nodes that are registered with it; see {@link
-   * ReservedDisk}.
+   * ReservationFencedDisk}.
    */
   REGISTERED_WRITERS,
   /** {@link BlockDevice#writeAtomically} accepts up to 256 blocks of at most 4096 bytes each. */

@@ -12,9 +12,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A helper that finds out what is using a file or disk, for the error message when the file or disk cannot be locked.
+ * A helper that finds out what is using a file or disk, for the error message when the file or disk
+ * cannot be locked.
  *
- * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and this container may see. If no user is listed there, the file or disk may still be in use.
+ * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
+ * this container may see. If no user is listed there, the file or disk may still be in use.
  */
 final class DeviceUserFinder {
   private static final Path PROC = Path.of("/proc");
@@ -24,13 +26,13 @@ final class DeviceUserFinder {
 
   /** Returns the error message for a file whose claim was refused because of a lock. */
   static String of(FileStatus file, String name) {
-    List<String> holders = LockHolders.find(PROC, file.inode());
+    List<String> holders = FileLockHolderFinder.find(PROC, file.inode());
     if (holders.isEmpty()) {
       return name
           + " is in use by another program or node that cannot be identified from"
           + " here; first stop the array or virtual machine that is using it";
     }
-    boolean own = holders.contains(LockHolders.OWN);
+    boolean own = holders.contains(FileLockHolderFinder.OWN);
     return "%s is in use by %s; stop that first%s"
         .formatted(
             name,
@@ -63,7 +65,9 @@ final class DeviceUserFinder {
     List<String> above = holders(device);
     above.forEach(holder -> uses.add("part of " + holder));
     uses.addAll(
-        LockHolders.find(PROC, device.inode()).stream().map(h -> "in use by " + h).toList());
+        FileLockHolderFinder.find(PROC, device.inode()).stream()
+            .map(h -> "in use by " + h)
+            .toList());
     return "%s cannot be opened exclusively: %s; %s"
         .formatted(
             name,

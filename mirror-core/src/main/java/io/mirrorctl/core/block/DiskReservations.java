@@ -22,7 +22,9 @@ final class DiskReservations {
   static final long PREEMPT_ABORT = 0x401870ccL;
 
   /**
-   * The reservation type that lets all registered hosts write and makes all of them reservation holders. The reservation lasts until the last registration is removed, regardless of which hosts die or leave earlier.
+   * The reservation type that lets all registered hosts write and makes all of them reservation
+   * holders. The reservation lasts until the last registration is removed, regardless of which
+   * hosts die or leave earlier.
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
@@ -32,24 +34,27 @@ final class DiskReservations {
   private static final int SCSI_STATUS = 0xff;
 
   /**
-   * The SCSI host status values (the third byte of a result) that indicate a lost path: no connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The path failures of {@code enum pr_status} use the same encoding.
+   * The SCSI host status values (the third byte of a result) that indicate a lost path: no
+   * connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The
+   * path failures of {@code enum pr_status} use the same encoding.
    */
   private static final ImmutableSet<Integer> PATH_FAILURES =
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /**
-   * The maximum number of attempts per command. Retries are needed because a disk reports changes made by other hosts by failing one command from each host.
+   * The maximum number of attempts per command. Retries are needed because a disk reports changes
+   * made by other hosts by failing one command from each host.
    */
   private static final int MAX_ATTEMPTS = 5;
 
   private final String name;
   private final DiskCalls disk;
-  private final Optional<NvmeKeys> nvme;
+  private final Optional<NvmeReservationKeys> nvme;
 
   DiskReservations(String name, DiskCalls disk) throws DeviceException {
     this.name = name;
     this.disk = disk;
-    this.nvme = NvmeKeys.of(name, disk);
+    this.nvme = NvmeReservationKeys.of(name, disk);
   }
 
   /**
@@ -57,17 +62,23 @@ final class DiskReservations {
    * #reserve} uses.
    */
   boolean lacksType() throws DeviceException {
-    return nvme.isPresent() ? nvme.get().lacksType() : new ScsiKeys(name, disk).lacksType();
+    return nvme.isPresent()
+        ? nvme.get().lacksType()
+        : new ScsiReservationKeyReader(name, disk).lacksType();
   }
 
   /** Returns the keys of all registered hosts. */
   Set<Long> keys() throws DeviceException {
-    return nvme.isPresent() ? nvme.get().read() : new ScsiKeys(name, disk).read();
+    return nvme.isPresent() ? nvme.get().read() : new ScsiReservationKeyReader(name, disk).read();
   }
 
   /**
-   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI initiator port), which cloned hosts share. This method replaces only a key of the same node, because replacing another node's key would make that node look fenced while it can still write.
-   * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with another node's key
+   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI
+   * initiator port), which cloned hosts share. This method replaces only a key of the same node,
+   * because replacing another node's key would make that node look fenced while it can still write.
+   *
+   * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with
+   *     another node's key
    */
   void register(ReservationKey own) throws DeviceException {
     // Another node may preempt the old key between any two of these commands.
@@ -111,7 +122,7 @@ final class DiskReservations {
         ("%s: this host's identity is already registered with key %s, so the disk could not fence the two nodes separately."
                 + " If this host is a clone, give it its own %s and reconnect the disk."
                 + " If that node ran on this host and has stopped, remove its key: %s=0x%x %s")
-            .formatted(name, other, identity, removal, other.number(), ShellWord.of(name)));
+            .formatted(name, other, identity, removal, other.number(), ShellQuoter.of(name)));
   }
 
   /** Replaces this host's key. Returns false if the host is not registered with the old key. */
@@ -144,7 +155,9 @@ final class DiskReservations {
   }
 
   /**
-   * Removes the registration of the hosts that have the victim's key. When this method returns true, the disk has no requests in flight from those hosts.
+   * Removes the registration of the hosts that have the victim's key. When this method returns
+   * true, the disk has no requests in flight from those hosts.
+   *
    * @return false if no host has the victim's key, or this host is not registered with its own key
    */
   boolean preempt(long own, long victim) throws DeviceException {
@@ -184,23 +197,24 @@ final class DiskReservations {
     if (result > 0) {
       throw new DeviceException(
           IoFailure.OTHER,
-          "%s %s: the disk answers with status 0x%x".formatted(what, name, result));
+          "%s %s: the disk responded with status 0x%x".formatted(what, name, result));
     }
     return true;
   }
 
   /**
-   * Returns whether a result indicates a reservation conflict. Older kernels return the status of the NVMe command instead of an {@code enum pr_status}.
+   * Returns whether a result indicates a reservation conflict. Older kernels return the status of
+   * the NVMe command instead of an {@code enum pr_status}.
    */
   private boolean isConflict(int result) {
     return nvme.isPresent()
-        ? result == CONFLICT || NvmeKeys.isConflict(result)
+        ? result == CONFLICT || NvmeReservationKeys.isConflict(result)
         : (result & SCSI_STATUS) == CONFLICT;
   }
 
   private boolean isPathFailure(int result) {
     return PATH_FAILURES.contains((result >> 16) & 0xff)
-        || (nvme.isPresent() && NvmeKeys.isUnreachable(result));
+        || (nvme.isPresent() && NvmeReservationKeys.isUnreachable(result));
   }
 
   /** Returns the failure of a command that did not reach the disk, or whose response was lost. */

@@ -5,9 +5,10 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A base class for devices that forward their requests to a disk. A wrapper reports the name, size and features of the wrapped disk, and also its connection state if the disk has a connection.
+ * A base class for devices that forward their requests to a disk. A wrapper reports the name, size
+ * and features of the wrapped disk, and also its connection state if the disk has a connection.
  */
-public abstract class DiskWrapper implements VolatileDevice {
+public abstract class DiskWrapper implements VolatileCacheDevice {
   /** The wrapped disk. */
   protected final BlockDevice device;
 
@@ -47,48 +48,48 @@ public abstract class DiskWrapper implements VolatileDevice {
 
   @Override
   public boolean isConnected() {
-    return !(device instanceof VolatileDevice disk) || disk.isConnected();
+    return !(device instanceof VolatileCacheDevice disk) || disk.isConnected();
   }
 
   @Override
   public void cancelRetryExtension() {
-    if (device instanceof VolatileDevice disk) {
+    if (device instanceof VolatileCacheDevice disk) {
       disk.cancelRetryExtension();
     }
   }
 
   @Override
   public boolean isInDoubt() {
-    return device instanceof VolatileDevice disk && disk.isInDoubt();
+    return device instanceof VolatileCacheDevice disk && disk.isInDoubt();
   }
 
   @Override
   public boolean isRemote() {
-    return device instanceof VolatileDevice disk && disk.isRemote();
+    return device instanceof VolatileCacheDevice disk && disk.isRemote();
   }
 
   @Override
-  public Optional<RemoteSessions> sessions() {
-    return device instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
+  public Optional<LostSessionRecovery> sessions() {
+    return device instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
   }
 
   @Override
   public void setAdmission(Admission admission) {
-    if (device instanceof VolatileDevice disk) {
+    if (device instanceof VolatileCacheDevice disk) {
       disk.setAdmission(admission);
     }
   }
 
   @Override
   public void onShutdown(ShutdownListener listener) {
-    if (device instanceof VolatileDevice disk) {
+    if (device instanceof VolatileCacheDevice disk) {
       disk.onShutdown(listener);
     }
   }
 
   @Override
   public void acknowledgeLoss() {
-    if (device instanceof VolatileDevice disk) {
+    if (device instanceof VolatileCacheDevice disk) {
       disk.acknowledgeLoss();
     }
   }

@@ -11,7 +11,10 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The space allocation of a regular file. Discarding a range punches a hole. Zeroing also punches a hole, unless the range must stay allocated, in which case its extents are marked as unwritten. Before either operation, the kernel waits for direct I/O in flight on the file. The kernel also zeroes partial file system blocks at the edges of the range.
+ * The space allocation of a regular file. Discarding a range punches a hole. Zeroing also punches a
+ * hole, unless the range must stay allocated, in which case its extents are marked as unwritten.
+ * Before either operation, the kernel waits for direct I/O in flight on the file. The kernel also
+ * zeroes partial file system blocks at the edges of the range.
  *
  * <p>On a file system that is not local, holes are punched only to discard and never to zero.
  */
@@ -21,7 +24,7 @@ final class FileAllocation implements SpaceAllocation {
   private static final int MAX_EXTENTS = 1024;
 
   private final String name;
-  private final OpenFile file;
+  private final OpenDeviceFile file;
   private final boolean punches;
 
   /**
@@ -29,7 +32,7 @@ final class FileAllocation implements SpaceAllocation {
    *
    * @param writable whether holes may be punched in the file
    */
-  FileAllocation(String name, OpenFile file, boolean writable) {
+  FileAllocation(String name, OpenDeviceFile file, boolean writable) {
     this.name = name;
     this.file = file;
     // Probe past the end of the file, where there is no data.

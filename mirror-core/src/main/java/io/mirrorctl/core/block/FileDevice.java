@@ -55,10 +55,10 @@ public final class FileDevice implements KernelDisk {
   private static final long RANGE_PIECE = 256L << 20;
 
   private final String name;
-  private final OpenFile file;
+  private final OpenDeviceFile file;
   private final RefCountedDescriptor descriptor;
   private final TruncationDetector length;
-  private final OpenedPath openedPath;
+  private final DevicePathVerifier openedPath;
   private final BlockingPolicy callerWait;
   private final BlockingIo io;
   private final BlockSizes sizes;
@@ -75,7 +75,7 @@ public final class FileDevice implements KernelDisk {
 
   private volatile Consumer<DiskCalls> last = _ -> {};
 
-  private FileDevice(Path path, OpenFile file, DeviceAccess access) {
+  private FileDevice(Path path, OpenDeviceFile file, DeviceAccess access) {
     this.name = path.toString();
     this.file = file;
     this.descriptor =
@@ -92,11 +92,11 @@ public final class FileDevice implements KernelDisk {
     this.length = new TruncationDetector(name, file, sizeBytes::get);
     this.io = new BlockingIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
-    this.openedPath = new OpenedPath(path, file, readOnly);
+    this.openedPath = new DevicePathVerifier(path, file, readOnly);
     this.inMemory = openedPath.isInMemory();
     this.allocation =
         file.status().isBlockDevice()
-            ? DiskAllocation.of(file.status(), access, this)
+            ? BlockDeviceAllocation.of(file.status(), access, this)
             : new FileAllocation(name, file, !readOnly);
     Set<DeviceFeature> found = EnumSet.noneOf(DeviceFeature.class);
     if (readOnly) {
@@ -111,8 +111,13 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Opens a regular file or block device. The size is measured now, and again by {@link #remeasure}. A partial sector at the end of a file is ignored.
-   * @throws DeviceException of kind BUSY if the file is in use, with a message that names the users that this process can see; READ_ONLY if the file is not writable; GONE if it does not exist; INVALID if it is empty, or neither a file nor a block device; or NOT_SUPPORTED if its file system does not support locks
+   * Opens a regular file or block device. The size is measured now, and again by {@link
+   * #remeasure}. A partial sector at the end of a file is ignored.
+   *
+   * @throws DeviceException of kind BUSY if the file is in use, with a message that names the users
+   *     that this process can see; READ_ONLY if the file is not writable; GONE if it does not
+   *     exist; INVALID if it is empty, or neither a file nor a block device; or NOT_SUPPORTED if
+   *     its file system does not support locks
    */
   public static FileDevice open(Path path, DeviceAccess access) throws IOException {
     return open(path, access, true);
@@ -125,7 +130,7 @@ public final class FileDevice implements KernelDisk {
 
   private static FileDevice open(Path path, DeviceAccess access, boolean direct)
       throws IOException {
-    OpenFile file = OpenFile.open(path, access, direct);
+    OpenDeviceFile file = OpenDeviceFile.open(path, access, direct);
     try {
       return new FileDevice(path, file, access);
     } catch (RuntimeException | Error e) {
@@ -346,7 +351,7 @@ public final class FileDevice implements KernelDisk {
   }
 
   private void discard(int fd, long offset, long length) throws DeviceException {
-    LeasedChange.check();
+    LeaseCheckedWrite.check();
     int result = allocation.discard(fd, offset, length);
     if (Errno.EOPNOTSUPP.is(result)) {
       features =
@@ -432,7 +437,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Waits for requests in flight, and then closes the file and releases its locks. If the wait is interrupted, the last request in flight closes the file when it completes.
+   * Waits for requests in flight, and then closes the file and releases its locks. If the wait is
+   * interrupted, the last request in flight closes the file when it completes.
    */
   @Override
   public void close() throws IOException {
@@ -510,7 +516,7 @@ public final class FileDevice implements KernelDisk {
 
   private void zero(int fd, long offset, long length, Set<WriteOption> options)
       throws DeviceException {
-    LeasedChange.check();
+    LeaseCheckedWrite.check();
     int result = allocation.zero(fd, offset, length, options);
     if (!Errno.EOPNOTSUPP.is(result) || options.contains(WriteOption.FAST_ONLY)) {
       io.check(result, "write zeroes of", length, offset);

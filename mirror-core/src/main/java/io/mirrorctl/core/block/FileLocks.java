@@ -37,7 +37,8 @@ final class FileLocks {
   private FileLocks() {}
 
   /**
-   * Returns whether a lock that starts at the given byte is in the region that mirrorctl uses to claim files.
+   * Returns whether a lock that starts at the given byte is in the region that mirrorctl uses to
+   * claim files.
    */
   static boolean owns(long firstByte) {
     return firstByte >= REGION;
@@ -45,6 +46,7 @@ final class FileLocks {
 
   /**
    * Claims the open file by taking the locks that the access mode requires.
+   *
    * @throws DeviceException of kind {@link IoFailure#BUSY} if another user has claimed the file
    */
   static void take(int fd, FileStatus file, String name, DeviceAccess access)
@@ -79,7 +81,9 @@ final class FileLocks {
   }
 
   /**
-   * Acquires the turn lock, which serializes the holders of a shared claim, and waits if necessary. The lock is held for only two system calls, so a noticeable wait occurs only if a process is stopped between those calls.
+   * Acquires the turn lock, which serializes the holders of a shared claim, and waits if necessary.
+   * The lock is held for only two system calls, so a noticeable wait occurs only if a process is
+   * stopped between those calls.
    */
   static void takeTurn(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
@@ -90,7 +94,8 @@ final class FileLocks {
   }
 
   /**
-   * Excludes QEMU writers. If this method races with a QEMU process that wants to write, at least one of the two sees the other's locks.
+   * Excludes QEMU writers. If this method races with a QEMU process that wants to write, at least
+   * one of the two sees the other's locks.
    */
   private static void keepQemuOut(int fd, FileStatus file, String name) throws DeviceException {
     if (!lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
@@ -101,7 +106,8 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset, within the lock region, of the byte that a cluster locks. The offset ranges from 2 to the second-to-last byte, so that there are other bytes on both sides.
+   * Returns the offset, within the lock region, of the byte that a cluster locks. The offset ranges
+   * from 2 to the second-to-last byte, so that there are other bytes on both sides.
    */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();

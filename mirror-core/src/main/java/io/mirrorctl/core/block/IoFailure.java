@@ -14,7 +14,10 @@ public enum IoFailure {
   /** The device did not respond within the timeout. */
   TIMEOUT,
   /**
-   * The storage has returned after an outage and may have lost writes that were acknowledged but not flushed. Every request to a {@link VolatileDevice} fails with this kind until {@link VolatileDevice#acknowledgeLoss} is called. An array reports the lost writes by failing one flush.
+   * The storage has returned after an outage and may have lost writes that were acknowledged but
+   * not flushed. Every request to a {@link VolatileCacheDevice} fails with this kind until {@link
+   * VolatileCacheDevice#acknowledgeLoss} is called. An array reports the lost writes by failing one
+   * flush.
    */
   VOLATILE_LOSS,
   /** The device is read-only, or the user lacks permission (EROFS, EPERM, EACCES). */

@@ -24,7 +24,8 @@ public interface IoLease {
   }
 
   /**
-   * Admits and counts a request like {@link #submit}, but never waits. Returns false, without counting the request, if the request cannot be admitted immediately.
+   * Admits and counts a request like {@link #submit}, but never waits. Returns false, without
+   * counting the request, if the request cannot be admitted immediately.
    */
   default boolean trySubmit() {
     return false;
@@ -37,7 +38,10 @@ public interface IoLease {
   default void returned() {}
 
   /**
-   * Records that the given number of requests are being abandoned, because their disk is unresponsive or has been failed on all nodes. The caller then calls {@link #returned} for each abandoned request, although the request has not completed. If an abandoned request completes later, the caller calls {@link #abandonedReturned}.
+   * Records that the given number of requests are being abandoned, because their disk is
+   * unresponsive or has been failed on all nodes. The caller then calls {@link #returned} for each
+   * abandoned request, although the request has not completed. If an abandoned request completes
+   * later, the caller calls {@link #abandonedReturned}.
    */
   default void abandoned(int requests) {}
 
@@ -45,7 +49,8 @@ public interface IoLease {
   default void abandonedReturned() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. Such a write may have reached the disk after the other nodes assumed that this node had stopped writing.
+   * Reports a write that completed after the lease had ended permanently. Such a write may have
+   * reached the disk after the other nodes assumed that this node had stopped writing.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -14,7 +14,7 @@ import java.util.function.Predicate;
  * A wrapper that enforces a cluster node's lease on a member. No request is submitted, and no
  * result is used, while the lease is not valid (invariant I4). Every request, for data or metadata,
  * checks the lease when it is submitted and again when it completes. A write that consists of
- * several steps checks before each step (see {@link LeasedChange}), and restarts if the lease
+ * several steps checks before each step (see {@link LeaseCheckedWrite}), and restarts if the lease
  * becomes valid again.
  *
  * <p>Failure: once the lease has ended permanently, requests fail with kind {@link
@@ -50,7 +50,8 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
-   * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more. A thread that waits for this node's I/O to complete no longer waits for the abandoned requests.
+   * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
+   * A thread that waits for this node's I/O to complete no longer waits for the abandoned requests.
    */
   public void leaveBehind() {
     requests.abandon();
@@ -192,11 +193,12 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     }
   }
 
-  private void changing(long offset, long length, LeasedChange.Steps steps) throws IOException {
+  private void changing(long offset, long length, LeaseCheckedWrite.Steps steps)
+      throws IOException {
     boolean done = false;
     while (!done) {
       LeasedRequests.RequestGroup request = requests.submit();
-      var change = new LeasedChange(lease);
+      var change = new LeaseCheckedWrite(lease);
       try {
         done = change.run(steps);
       } finally {
@@ -239,7 +241,8 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     private int inFlight;
 
     /**
-     * A group of requests that are abandoned together. The lease counts the group's requests until the group is abandoned.
+     * A group of requests that are abandoned together. The lease counts the group's requests until
+     * the group is abandoned.
      */
     static final class RequestGroup {
       private int requests;

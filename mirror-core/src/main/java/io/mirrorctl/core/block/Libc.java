@@ -164,9 +164,7 @@ final class Libc {
     }
   }
 
-  /**
-   * Closes the descriptor. The descriptor is released even if the call reports an error.
-   */
+  /** Closes the descriptor. The descriptor is released even if the call reports an error. */
   static int close(int fd) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -337,7 +335,8 @@ final class Libc {
   }
 
   /**
-   * Releases to the operating system the pages that are entirely within the given memory. The pages stay mapped and read as zeroes. I/O that is still in flight keeps its original pages.
+   * Releases to the operating system the pages that are entirely within the given memory. The pages
+   * stay mapped and read as zeroes. I/O that is still in flight keeps its original pages.
    */
   static int discardMemory(MemorySegment memory) {
     // Round to whole pages, because the kernel would otherwise also discard the rest of the last
@@ -426,7 +425,8 @@ final class Libc {
   }
 
   /**
-   * Converts an exception from a native call into an unchecked exception. A native call throws only because of a bug, such as a wrong argument type or memory that has been freed.
+   * Converts an exception from a native call into an unchecked exception. A native call throws only
+   * because of a bug, such as a wrong argument type or memory that has been freed.
    */
   static Error broken(String name, Throwable cause) {
     Throwables.throwIfUnchecked(cause);

@@ -7,7 +7,8 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A monitor that caches the latest result of {@link BlockDevice#checkPath} for one disk, so that status reports never wait for a file system or a server.
+ * A monitor that caches the latest result of {@link BlockDevice#checkPath} for one disk, so that
+ * status reports never wait for a file system or a server.
  *
  * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
  */
@@ -53,7 +54,8 @@ public final class PathMonitor {
   }
 
   /**
-   * Returns why the disk could not be opened again after a restart, or empty if no such fault is known.
+   * Returns why the disk could not be opened again after a restart, or empty if no such fault is
+   * known.
    */
   public Optional<String> fault() {
     return fault;

@@ -4,7 +4,9 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The fence requests that have not been delivered to a disk yet. Pending fence requests are delivered before the disk receives any other request. Nodes are given as a map from node number to the last incarnation to fence.
+ * The fence requests that have not been delivered to a disk yet. Pending fence requests are
+ * delivered before the disk receives any other request. Nodes are given as a map from node number
+ * to the last incarnation to fence.
  *
  * <p>Threading: thread-safe.
  */
@@ -42,9 +44,7 @@ public final class PendingFences {
     return !incarnations.isEmpty();
   }
 
-  /**
-   * Returns the nodes that the disk still has to fence.
-   */
+  /** Returns the nodes that the disk still has to fence. */
   public Map<Integer, Long> pending() {
     return Map.copyOf(incarnations);
   }

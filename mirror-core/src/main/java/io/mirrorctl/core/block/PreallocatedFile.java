@@ -13,7 +13,10 @@ import java.nio.file.StandardOpenOption;
 /**
  * A small file that can be replaced atomically while its file system is full.
  *
- * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous version becomes the next spare. No block is freed and allocated again, so a process that keeps filling the file system cannot take the space. A copy-on-write file system does not overwrite blocks in place, so there the spare file only reserves space that can be freed.
+ * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
+ * version becomes the next spare. No block is freed and allocated again, so a process that keeps
+ * filling the file system cannot take the space. A copy-on-write file system does not overwrite
+ * blocks in place, so there the spare file only reserves space that can be freed.
  *
  * <p>Threading: one thread at a time.
  */
@@ -45,18 +48,18 @@ public final class PreallocatedFile {
     }
   }
 
-  /** Replaces the content, with the guarantees of {@link SmallFile#replace}. */
+  /** Replaces the content, with the guarantees of {@link SizeLimitedFileIo#replace}. */
   public void replace(byte[] content) throws IOException {
     if (overwriteSpare(content)) {
       boolean kept = keepPrevious();
       Files.move(spare, file, StandardCopyOption.ATOMIC_MOVE);
       // The previous version must not be overwritten while a crash could bring it back.
-      SmallFile.flushDirectory(file);
+      SizeLimitedFileIo.flushDirectory(file);
       if (kept) {
         Files.move(previous, spare, StandardCopyOption.ATOMIC_MOVE);
       }
     } else {
-      SmallFile.replace(file, content);
+      SizeLimitedFileIo.replace(file, content);
     }
     reserve();
   }
@@ -73,7 +76,8 @@ public final class PreallocatedFile {
   }
 
   /**
-   * Creates a hard link to the current version, so that its blocks can become the next spare. Returns false if the file does not exist or cannot be reused.
+   * Creates a hard link to the current version, so that its blocks can become the next spare.
+   * Returns false if the file does not exist or cannot be reused.
    */
   private boolean keepPrevious() {
     try {

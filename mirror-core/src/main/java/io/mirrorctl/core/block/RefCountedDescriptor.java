@@ -6,9 +6,12 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * An open file descriptor that is closed only when no system call is using it. If the descriptor were closed earlier, its number could immediately be reused for another file, and a late write would go to that file.
+ * An open file descriptor that is closed only when no system call is using it. If the descriptor
+ * were closed earlier, its number could immediately be reused for another file, and a late write
+ * would go to that file.
  *
- * <p>Threading: thread-safe. Each system call is enclosed in {@link #enter} and {@link #leave}, which cost one atomic addition each.
+ * <p>Threading: thread-safe. Each system call is enclosed in {@link #enter} and {@link #leave},
+ * which cost one atomic addition each.
  */
 class RefCountedDescriptor {
   private static final long CLOSED = Long.MIN_VALUE;
@@ -19,9 +22,7 @@ class RefCountedDescriptor {
   /** The number of calls in flight, with the sign bit set once a close has been requested. */
   private final AtomicLong users = new AtomicLong();
 
-  /**
-   * A latch that opens once a close has been requested and no call is in flight.
-   */
+  /** A latch that opens once a close has been requested and no call is in flight. */
   private final CountDownLatch unused = new CountDownLatch(1);
 
   /** Whether the closing thread has stopped waiting, so that the last call must close the file. */
@@ -60,7 +61,9 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. The file is closed by the thread that waits in {@link #close}, not by the thread that makes the last system call. A failing disk can block a close for a long time, and the last caller may be the thread that delivers all completions.
+   * Records the end of a system call. The file is closed by the thread that waits in {@link
+   * #close}, not by the thread that makes the last system call. A failing disk can block a close
+   * for a long time, and the last caller may be the thread that delivers all completions.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {

@@ -41,7 +41,8 @@ public record ReservationKey(
   }
 
   /**
-   * Returns the key as the disk stores it. The result is never 0, because 0 means that no key is registered.
+   * Returns the key as the disk stores it. The result is never 0, because 0 means that no key is
+   * registered.
    */
   long number() {
     return (long) cluster << CLUSTER_AT

@@ -3,7 +3,8 @@ package io.mirrorctl.core.block;
 import java.io.IOException;
 
 /**
- * An exception indicating that this node cannot execute a request now, although no disk is known to be faulty. The request can be retried on another node or on this node.
+ * An exception indicating that this node cannot execute a request now, although no disk is known to
+ * be faulty. The request can be retried on another node or on this node.
  */
 public final class RetryElsewhereException extends DeviceException {
   private static final long serialVersionUID = 1L;

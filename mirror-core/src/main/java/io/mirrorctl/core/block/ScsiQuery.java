@@ -8,9 +8,7 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 
-/**
- * A utility that sends a query command to a SCSI disk through {@code SG_IO}.
- */
+/** A utility that sends a query command to a SCSI disk through {@code SG_IO}. */
 final class ScsiQuery {
   static final long SG_IO = 0x2285;
 
@@ -20,7 +18,8 @@ final class ScsiQuery {
   private static final int CHECK_CONDITION = 2;
 
   /**
-   * The maximum number of attempts. A disk may return CHECK CONDITION several times before it executes the command.
+   * The maximum number of attempts. A disk may return CHECK CONDITION several times before it
+   * executes the command.
    */
   private static final int MAX_ATTEMPTS = 5;
 
@@ -67,9 +66,7 @@ final class ScsiQuery {
     }
   }
 
-  /**
-   * A reader for the provisioning flags in a SCSI disk's response to READ CAPACITY (16).
-   */
+  /** A reader for the provisioning flags in a SCSI disk's response to READ CAPACITY (16). */
   static final class ScsiCapacity {
     private static final int BYTES = 32;
     private static final int AT_PROVISIONING = 14;
@@ -82,7 +79,9 @@ final class ScsiQuery {
     private ScsiCapacity() {}
 
     /**
-     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For SATA disks, Linux generates the response, and reports the guarantee only for models that are known to honor it.
+     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For SATA disks,
+     * Linux generates the response, and reports the guarantee only for models that are known to
+     * honor it.
      */
     static boolean promisesZeroes(DiskCalls disk) {
       byte[] command = new byte[16];

@@ -1,7 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * A listener for a disk server's announcement that the server is about to shut down. The server keeps serving requests until its users have voted for the shutdown, or until a timeout expires.
+ * A listener for a disk server's announcement that the server is about to shut down. The server
+ * keeps serving requests until its users have voted for the shutdown, or until a timeout expires.
  *
  * <p>The methods are called by one thread at a time and must not block.
  */

@@ -20,7 +20,8 @@ public abstract class Transfer {
     Outcome DONE = new Done();
 
     /**
-     * The transfer may have been done partly or not at all, but no error is known. Repeating the transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives a definite result.
+     * The transfer may have been done partly or not at all, but no error is known. Repeating the
+     * transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives a definite result.
      */
     Outcome UNFINISHED = new Unfinished();
   }
@@ -34,13 +35,12 @@ public abstract class Transfer {
 
   /**
    * The outcome of a transfer that has completed, but whose result must not be used yet.
+   *
    * @param result the result, which must be obtained on a thread that may block
    */
   public record Deferred(Result result) implements Outcome {}
 
-  /**
-   * A deferred outcome of a transfer, which becomes available once it is safe to use.
-   */
+  /** A deferred outcome of a transfer, which becomes available once it is safe to use. */
   @FunctionalInterface
   public interface Result {
     /** Waits for the outcome, which is never another {@link Deferred}. */
@@ -115,7 +115,8 @@ public abstract class Transfer {
   }
 
   /**
-   * A wrapper around a transfer that one device forwards to another device. The wrapper notifies the forwarding device of the completion.
+   * A wrapper around a transfer that one device forwards to another device. The wrapper notifies
+   * the forwarding device of the completion.
    */
   public abstract static class Forwarded extends Transfer {
     /** The original transfer, to which the wrapper must report the completion. */
@@ -141,7 +142,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Returns whether the transfer may start. This method is called after all waiting is over, immediately before the transfer starts. If this method returns false, the transfer has no effect; it either is not started or ends with {@link Outcome#UNFINISHED}.
+   * Returns whether the transfer may start. This method is called after all waiting is over,
+   * immediately before the transfer starts. If this method returns false, the transfer has no
+   * effect; it either is not started or ends with {@link Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {
     return true;

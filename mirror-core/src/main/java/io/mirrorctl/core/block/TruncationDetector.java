@@ -4,9 +4,12 @@ import java.util.Optional;
 import java.util.function.LongSupplier;
 
 /**
- * A detector for a file that has been truncated while in use. A truncated file is treated as permanently lost, because the next write would extend the file again and the missing data would read as zeroes.
+ * A detector for a file that has been truncated while in use. A truncated file is treated as
+ * permanently lost, because the next write would extend the file again and the missing data would
+ * read as zeroes.
  *
- * <p>Only files on local file systems are checked, because on other file systems each check would query a server.
+ * <p>Only files on local file systems are checked, because on other file systems each check would
+ * query a server.
  *
  * <p>Threading: thread-safe.
  */
@@ -22,7 +25,7 @@ final class TruncationDetector {
    *
    * @param expected supplies the file's minimum length in bytes
    */
-  TruncationDetector(String name, OpenFile file, LongSupplier expected) {
+  TruncationDetector(String name, OpenDeviceFile file, LongSupplier expected) {
     this.name = name;
     this.isChecked = file.status().isRegularFile() && file.local();
     this.isDisk = file.status().isBlockDevice();

@@ -1,7 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * An exception indicating that a write did not finish, and that another node will rewrite the data during its takeover of this node. The range must not be written before the takeover.
+ * An exception indicating that a write did not finish, and that another node will rewrite the data
+ * during its takeover of this node. The range must not be written before the takeover.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;

@@ -22,22 +22,37 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The in-memory checksum state of an array on this node. Checksums are stored on the members in pages, and a page that is out of date there is <em>marked</em>. The table holds these marks, the changes to each marked page ({@link PageNotes}), and a cache of pages. A page is in one of three states: <ul> <li>Unmarked: the stored page is valid. <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> (a checksum that is not stored yet) or are <em>stale</em> (written without a known checksum). The page is <em>pending</em> while it has changes to store. <li>Marked and <em>unknown</em>: only the page's notes are valid. </ul>
+ * The in-memory checksum state of an array on this node. Checksums are stored on the members in
+ * pages, and a page that is out of date there is <em>marked</em>. The table holds these marks, the
+ * changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A page is in
+ * one of three states:
+ *
+ * <ul>
+ *   <li>Unmarked: the stored page is valid.
+ *   <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> (a
+ *       checksum that is not stored yet) or are <em>stale</em> (written without a known checksum).
+ *       The page is <em>pending</em> while it has changes to store.
+ *   <li>Marked and <em>unknown</em>: only the page's notes are valid.
+ * </ul>
  *
  * <p><em>Filling</em> computes the checksums of stale blocks and unknown pages from the data.
  *
- * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory budget, beyond which pages become unknown. Unknown pages leave more blocks without a checksum, but never yield an incorrect checksum.
+ * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory
+ * budget, beyond which pages become unknown. Unknown pages leave more blocks without a checksum,
+ * but never yield an incorrect checksum.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /**
-   * The maximum distance between stale blocks that are fetched with a single read to compute their checksums.
+   * The maximum distance between stale blocks that are fetched with a single read to compute their
+   * checksums.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of budget bytes per entry of {@link #gaps}. This ratio limits the map to a sixteenth of the memory budget.
+   * The number of budget bytes per entry of {@link #gaps}. This ratio limits the map to a sixteenth
+   * of the memory budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -54,31 +69,33 @@ public final class ChecksumTable {
   private final BitSet unfilled = new BitSet();
 
   /**
-   * The pages that had checksums left to compute at the last call of {@link #age} and have not been stored since.
+   * The pages that had checksums left to compute at the last call of {@link #age} and have not been
+   * stored since.
    */
   private final BitSet aging = new BitSet();
 
-  /**
-   * The pages that were already in {@link #aging} at the last call of {@link #age}.
-   */
+  /** The pages that were already in {@link #aging} at the last call of {@link #age}. */
   private final BitSet overdue = new BitSet();
 
   /**
-   * The number of blocks without a checksum (gaps) in each stored page that is known to have such blocks.
+   * The number of blocks without a checksum (gaps) in each stored page that is known to have such
+   * blocks.
    */
   private final Map<Integer, Integer> gaps = new HashMap<>();
 
   /**
-   * The pages that have blocks without a checksum but do not fit into {@link #gaps}. All blocks of these pages count as having no checksum.
+   * The pages that have blocks without a checksum but do not fit into {@link #gaps}. All blocks of
+   * these pages count as having no checksum.
    */
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The blocks of the stored page marks that have changed since {@link #takeMarks} last returned them.
+   * The blocks of the stored page marks that have changed since {@link #takeMarks} last returned
+   * them.
    */
   private final BitSet changed = new BitSet();
 
-  private final Map<Integer, PageNotes> notes = new HashMap<>();
+  private final Map<Integer, PendingChecksumUpdates> notes = new HashMap<>();
   private final LinkedHashMap<Integer, Page> cache = new LinkedHashMap<>(16, 0.75f, true);
   private long noteBytes;
 
@@ -94,23 +111,23 @@ public final class ChecksumTable {
     this.cachePages = cacheBytes / BLOCK_BYTES;
   }
 
-  /**
-   * Returns the current checksum area, which changes when the array grows.
-   */
+  /** Returns the current checksum area, which changes when the array grows. */
   public ChecksumArea area() {
     return area;
   }
 
   /**
    * Switches to the checksum area of a larger array.
-   * @param fillsNewBlocks whether this node, rather than another node, computes the checksums of the added blocks
+   *
+   * @param fillsNewBlocks whether this node, rather than another node, computes the checksums of
+   *     the added blocks
    */
   public synchronized void grow(ChecksumArea larger, boolean fillsNewBlocks) {
     SectorRange added =
         SectorRange.coveringBytes(area.arrayBytes(), larger.arrayBytes() - area.arrayBytes());
     int last = area.pages() - 1;
     area = larger;
-    PageNotes own = notes.get(last);
+    PendingChecksumUpdates own = notes.get(last);
     if (own != null) {
       own.extend(larger.valuesOf(last));
       noted(last, own, own.bytes());
@@ -122,7 +139,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Invalidates the checksums of all blocks that the range touches. Other blocks of the same pages keep their checksums.
+   * Invalidates the checksums of all blocks that the range touches. Other blocks of the same pages
+   * keep their checksums.
    */
   public synchronized void invalidate(SectorRange range) {
     long first = range.startBytes() / BLOCK_BYTES;
@@ -140,7 +158,7 @@ public final class ChecksumTable {
     if (unknown.get(page) && !notes.containsKey(page)) {
       return;
     }
-    PageNotes own = open(page);
+    PendingChecksumUpdates own = open(page);
     int before = own.bytes();
     own.invalidate(from, to);
     noted(page, own, before);
@@ -153,12 +171,13 @@ public final class ChecksumTable {
   public synchronized boolean isWritten(long block) {
     int page = area.pageOf(block);
     int index = (int) (block % area.valuesPerPage());
-    PageNotes own = notes.get(page);
+    PendingChecksumUpdates own = notes.get(page);
     return unknown.get(page) || (own != null && (own.isStale(index) || own.has(index)));
   }
 
   /**
-   * Records the checksums of written blocks. A block that was only partly written becomes stale, so its checksum must be computed later.
+   * Records the checksums of written blocks. A block that was only partly written becomes stale, so
+   * its checksum must be computed later.
    */
   public synchronized void note(BlockChecksums written) {
     long end = Math.min(written.end(), area.blocks());
@@ -170,7 +189,7 @@ public final class ChecksumTable {
         block = start + area.valuesPerPage();
         continue;
       }
-      PageNotes own = open(page);
+      PendingChecksumUpdates own = open(page);
       int before = own.bytes();
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
         int index = (int) (block - start);
@@ -188,8 +207,11 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records checksums that were computed from the data, for the blocks that had no checksum. The memory budget is ignored, because the caller stores the pages soon.
-   * @param read the computed checksums, with {@link BlockChecksums#NONE} where no checksum could be computed
+   * Records checksums that were computed from the data, for the blocks that had no checksum. The
+   * memory budget is ignored, because the caller stores the pages soon.
+   *
+   * @param read the computed checksums, with {@link BlockChecksums#NONE} where no checksum could be
+   *     computed
    * @param before the checksums that the table had when the data was read
    * @return the pages that received new checksums
    */
@@ -199,7 +221,7 @@ public final class ChecksumTable {
       int page = area.pageOf(block);
       int index = (int) (block % area.valuesPerPage());
       if (before.get(block) == NONE && (read.get(block) != NONE || lacksNote(page, index))) {
-        PageNotes own = open(page);
+        PendingChecksumUpdates own = open(page);
         int bytes = own.bytes();
         own.put(index, read.get(block));
         noted(page, own, bytes);
@@ -210,7 +232,7 @@ public final class ChecksumTable {
   }
 
   private boolean lacksNote(int page, int index) {
-    PageNotes own = notes.get(page);
+    PendingChecksumUpdates own = notes.get(page);
     return own == null
         ? unknown.get(page)
         : own.isStale(index) || (unknown.get(page) && !own.has(index));
@@ -218,20 +240,22 @@ public final class ChecksumTable {
 
   /**
    * Schedules a valid page to be stored again, because a member's copy of the page is damaged.
-   * @param whenFilling whether pages are stored only after their checksums are computed, in which case this page is queued for that computation too
+   *
+   * @param whenFilling whether pages are stored only after their checksums are computed, in which
+   *     case this page is queued for that computation too
    */
   public synchronized void rewrite(int page, boolean whenFilling) {
     if (!marked.get(page)) {
-      PageNotes own = open(page);
+      PendingChecksumUpdates own = open(page);
       noted(page, own, own.bytes());
       unfilled.set(page, whenFilling);
     }
   }
 
-  private PageNotes open(int page) {
-    PageNotes own = notes.get(page);
+  private PendingChecksumUpdates open(int page) {
+    PendingChecksumUpdates own = notes.get(page);
     if (own == null) {
-      own = new PageNotes(area.valuesOf(page), !marked.get(page));
+      own = new PendingChecksumUpdates(area.valuesOf(page), !marked.get(page));
       notes.put(page, own);
       noteBytes += own.bytes();
       mark(page);
@@ -239,7 +263,7 @@ public final class ChecksumTable {
     return own;
   }
 
-  private void noted(int page, PageNotes own, int bytesBefore) {
+  private void noted(int page, PendingChecksumUpdates own, int bytesBefore) {
     noteBytes += own.bytes() - bytesBefore;
     pending.set(page, own.isPending());
     unknown.set(page, !own.isComplete());
@@ -254,15 +278,14 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the checksum pages of the given range as unknown, so that their checksums are computed again.
+   * Marks the checksum pages of the given range as unknown, so that their checksums are computed
+   * again.
    */
   public synchronized void forget(SectorRange range) {
     forget(area.firstPage(range), area.endPage(range));
   }
 
-  /**
-   * Marks the given pages as unknown, so that their checksums are computed again.
-   */
+  /** Marks the given pages as unknown, so that their checksums are computed again. */
   public synchronized void forget(BitSet pages) {
     pages.stream().takeWhile(page -> page < area.pages()).forEach(page -> forget(page, page + 1));
   }
@@ -281,7 +304,7 @@ public final class ChecksumTable {
    */
   public synchronized void forgetNotes() {
     for (int page : List.copyOf(notes.keySet())) {
-      PageNotes own = notes.get(page);
+      PendingChecksumUpdates own = notes.get(page);
       if (!own.amendsStoredPage()) {
         forget(page, page + 1);
       } else if (pending.get(page)) {
@@ -294,16 +317,14 @@ public final class ChecksumTable {
   }
 
   private void dropNotes(int page) {
-    PageNotes own = notes.isEmpty() ? null : notes.remove(page);
+    PendingChecksumUpdates own = notes.isEmpty() ? null : notes.remove(page);
     if (own != null) {
       noteBytes -= own.bytes();
       pending.clear(page);
     }
   }
 
-  /**
-   * Returns the checksums of a range, or empty if a required page is not cached.
-   */
+  /** Returns the checksums of a range, or empty if a required page is not cached. */
   public synchronized Optional<BlockChecksums> cached(SectorRange range) {
     return isCached(range) ? Optional.of(valuesOf(range, Map.of())) : Optional.empty();
   }
@@ -319,12 +340,13 @@ public final class ChecksumTable {
   }
 
   private boolean dependsOnMembers(int page) {
-    PageNotes own = notes.get(page);
+    PendingChecksumUpdates own = notes.get(page);
     return own == null ? !marked.get(page) : own.amendsStoredPage();
   }
 
   /**
-   * Returns whether the page before the range is cached, which suggests that a client is reading sequentially.
+   * Returns whether the page before the range is cached, which suggests that a client is reading
+   * sequentially.
    */
   public synchronized boolean followsCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);
@@ -336,7 +358,9 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the checksums of a range that are available from the unstored changes, the given pages and the cache.
+   * Returns the checksums of a range that are available from the unstored changes, the given pages
+   * and the cache.
+   *
    * @param read pages as they are currently stored on the members
    */
   public synchronized BlockChecksums valuesOf(SectorRange range, Map<Integer, Page> read) {
@@ -347,7 +371,7 @@ public final class ChecksumTable {
       long start = (long) page * area.valuesPerPage();
       Page base = read.containsKey(page) ? read.get(page) : cache.getOrDefault(page, Page.EMPTY);
       Page counting = dependsOnMembers(page) ? base : Page.EMPTY;
-      PageNotes own = notes.get(page);
+      PendingChecksumUpdates own = notes.get(page);
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
         values.set(block, valueOf((int) (block - start), own, counting));
       }
@@ -355,7 +379,7 @@ public final class ChecksumTable {
     return values;
   }
 
-  private static int valueOf(int index, @Nullable PageNotes own, Page base) {
+  private static int valueOf(int index, @Nullable PendingChecksumUpdates own, Page base) {
     return own == null ? base.value(index) : own.get(index, base.value(index));
   }
 
@@ -386,11 +410,11 @@ public final class ChecksumTable {
   public static final class Draft {
     private final int index;
     private final Page page;
-    private final PageNotes from;
+    private final PendingChecksumUpdates from;
     private final long changes;
     private final long number;
 
-    private Draft(int index, Page page, PageNotes from) {
+    private Draft(int index, Page page, PendingChecksumUpdates from) {
       this.index = index;
       this.page = page;
       this.from = from;
@@ -406,13 +430,14 @@ public final class ChecksumTable {
 
   /**
    * Assembles a page for writing. Returns empty if the page has no changes that can be stored.
+   *
    * @param newest the newest of the page's current copies on the members
    */
   public synchronized Optional<Draft> draft(int index, Page newest) {
     if (!pending.get(index)) {
       return Optional.empty();
     }
-    PageNotes own = notes.get(index);
+    PendingChecksumUpdates own = notes.get(index);
     var values = ImmutableIntArray.builder(area.valuesOf(index));
     for (int block = 0; block < area.valuesOf(index); block++) {
       values.add(valueOf(block, own, newest));
@@ -421,10 +446,11 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records that an assembled page is durable on all members. The page's out-of-date mark is removed if no changes are left to store.
+   * Records that an assembled page is durable on all members. The page's out-of-date mark is
+   * removed if no changes are left to store.
    */
   public synchronized void stored(Draft draft) {
-    PageNotes own = notes.get(draft.index);
+    PendingChecksumUpdates own = notes.get(draft.index);
     if (own != draft.from) {
       return;
     }
@@ -443,9 +469,7 @@ public final class ChecksumTable {
     countGaps(draft.index, draft.page);
   }
 
-  /**
-   * Records how many blocks of a stored page have no checksum.
-   */
+  /** Records how many blocks of a stored page have no checksum. */
   public synchronized void countGaps(int page, Page stored) {
     int count = gapsIn(page, stored).cardinality();
     forgetGaps(page);
@@ -462,7 +486,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the blocks that have no checksum in a stored page as stale, so that their checksums are computed.
+   * Marks the blocks that have no checksum in a stored page as stale, so that their checksums are
+   * computed.
    */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
@@ -471,7 +496,7 @@ public final class ChecksumTable {
 
   private BitSet gapsIn(int page, Page stored) {
     var found = new BitSet();
-    PageNotes own = notes.get(page);
+    PendingChecksumUpdates own = notes.get(page);
     int blocks = unknown.get(page) ? 0 : area.valuesOf(page);
     for (int index = 0; index < blocks; index++) {
       if (stored.value(index) == NONE && (own == null || !(own.has(index) || own.isStale(index)))) {
@@ -487,14 +512,16 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the first page at or after the given page that has checksums left to compute, or -1 if there is none.
+   * Returns the first page at or after the given page that has checksums left to compute, or -1 if
+   * there is none.
    */
   public synchronized int nextUnfilled(int from) {
     return unfilled.nextSetBit(from);
   }
 
   /**
-   * Returns the next range of a page that must be read to compute missing checksums, starting at or after the given sector.
+   * Returns the next range of a page that must be read to compute missing checksums, starting at or
+   * after the given sector.
    */
   public synchronized Optional<SectorRange> unfilledIn(int page, long fromSector) {
     SectorRange all = area.rangeOf(page);
@@ -502,7 +529,7 @@ public final class ChecksumTable {
     if (!unfilled.get(page) || start >= all.end()) {
       return Optional.empty();
     }
-    PageNotes own = notes.get(page);
+    PendingChecksumUpdates own = notes.get(page);
     if (own == null || unknown.get(page) || own.nextStale(0) < 0) {
       return Optional.of(new SectorRange(start, all.end()));
     }
@@ -527,15 +554,14 @@ public final class ChecksumTable {
     return unknown.get(page);
   }
 
-  /**
-   * Returns all unknown pages, whose stored checksums are not valid.
-   */
+  /** Returns all unknown pages, whose stored checksums are not valid. */
   public synchronized BitSet unknown() {
     return (BitSet) unknown.clone();
   }
 
   /**
-   * Ends an aging period. A page becomes {@linkplain #isOverdue overdue} if it has had checksums left to compute for a whole period.
+   * Ends an aging period. A page becomes {@linkplain #isOverdue overdue} if it has had checksums
+   * left to compute for a whole period.
    */
   public synchronized void age() {
     overdue.or(aging);
@@ -543,14 +569,16 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page's missing checksums should be computed even though clients keep writing nearby.
+   * Returns whether the page's missing checksums should be computed even though clients keep
+   * writing nearby.
    */
   public synchronized boolean isOverdue(int page) {
     return overdue.get(page);
   }
 
   /**
-   * Returns the number of blocks without a checksum. All blocks of the given pages count as having no checksum.
+   * Returns the number of blocks without a checksum. All blocks of the given pages count as having
+   * no checksum.
    */
   public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
     BitSet whole = unknown();
@@ -562,7 +590,7 @@ public final class ChecksumTable {
             + (whole.get(last) ? area.valuesOf(last) : 0);
     for (int page : Sets.union(notes.keySet(), gaps.keySet())) {
       if (!whole.get(page)) {
-        PageNotes own = notes.get(page);
+        PendingChecksumUpdates own = notes.get(page);
         blocks +=
             Math.min(
                 area.valuesOf(page),
@@ -572,9 +600,7 @@ public final class ChecksumTable {
     return blocks;
   }
 
-  /**
-   * Returns whether the unstored changes use more than half of their memory budget.
-   */
+  /** Returns whether the unstored changes use more than half of their memory budget. */
   public synchronized boolean isCrowded() {
     return noteBytes > budgetBytes / 2;
   }
@@ -585,6 +611,7 @@ public final class ChecksumTable {
 
   /**
    * Returns the blocks of page marks that have changed since the last call, keyed by block index.
+   *
    * @param all whether to include the unchanged blocks too
    */
   public synchronized SortedMap<Integer, BitSet> takeMarks(boolean all) {

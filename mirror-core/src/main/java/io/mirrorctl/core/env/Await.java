@@ -14,9 +14,12 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Utility methods that wait for a future. These methods must not be called on the {@link Loop} that completes the future.
+ * Utility methods that wait for a future. These methods must not be called on the {@link Loop} that
+ * completes the future.
  *
- * <p>The parameter {@code what} describes the operation, for example "joining lockspace a". If the future fails, the methods throw an {@link IOException} that wraps the failure and whose message begins with that description.
+ * <p>The parameter {@code what} describes the operation, for example "joining lockspace a". If the
+ * future fails, the methods throw an {@link IOException} that wraps the failure and whose message
+ * begins with that description.
  *
  * <p>Timeouts use the system clock, so code that runs in simulations must not use them.
  */

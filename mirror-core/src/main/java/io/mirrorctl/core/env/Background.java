@@ -6,9 +6,21 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, which has no caller that waits for its result. A failure of such work is never lost: <ul> <li><b>Logged.</b> An exception from a task on {@link Env#io} or {@link Env#timer}, or from a callback that was registered through this class, is logged as an error. <li><b>Retried.</b> A periodic task runs again after its failure has been logged. A task that expects failures catches them, and retries with a {@link Backoff}. <li><b>Fatal.</b> An exception from a task on a {@link Loop} goes to the loop's owner, which halts if its state can no longer be trusted. </ul>
+ * Helpers for background work, which has no caller that waits for its result. A failure of such
+ * work is never lost:
  *
- * <p>Use this class instead of discarding the future that {@code thenAccept} or {@code whenComplete} returns, because that future is the only place where the JDK records an exception from the callback.
+ * <ul>
+ *   <li><b>Logged.</b> An exception from a task on {@link Env#io} or {@link Env#timer}, or from a
+ *       callback that was registered through this class, is logged as an error.
+ *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. A task that
+ *       expects failures catches them, and retries with a {@link Backoff}.
+ *   <li><b>Fatal.</b> An exception from a task on a {@link Loop} goes to the loop's owner, which
+ *       halts if its state can no longer be trusted.
+ * </ul>
+ *
+ * <p>Use this class instead of discarding the future that {@code thenAccept} or {@code
+ * whenComplete} returns, because that future is the only place where the JDK records an exception
+ * from the callback.
  */
 public final class Background {
   private static final System.Logger LOG = System.getLogger(Background.class.getName());
@@ -21,7 +33,8 @@ public final class Background {
   }
 
   /**
-   * Runs a callback when the stage completes. The callback receives either the result or the failure, and null for the other argument.
+   * Runs a callback when the stage completes. The callback receives either the result or the
+   * failure, and null for the other argument.
    */
   public static <T> void onCompletion(
       CompletionStage<T> stage, BiConsumer<? super T, ? super Throwable> callback) {

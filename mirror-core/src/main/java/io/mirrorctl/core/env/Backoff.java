@@ -23,7 +23,8 @@ public record Backoff(Duration first, Duration max) {
   }
 
   /**
-   * Returns the delay that follows the given delay. A loop whose first retry is immediate starts with {@link Duration#ZERO}, which is followed by {@link #first}.
+   * Returns the delay that follows the given delay. A loop whose first retry is immediate starts
+   * with {@link Duration#ZERO}, which is followed by {@link #first}.
    */
   public Duration after(Duration previous) {
     return Comparators.min(max, Comparators.max(first, previous.multipliedBy(2)));

@@ -54,7 +54,7 @@ public record Env(
               .factory());
 
   private static final ScheduledExecutorService TIMER =
-      new ReportingTimer(
+      new FailureReportingTimer(
           Thread.ofPlatform()
               .name("mirror-timer")
               .daemon(true)
@@ -162,8 +162,11 @@ public record Env(
   }
 
   /**
-   * Waits until the condition is signalled or the timeout expires. Like any wait on a condition, this method may also return spuriously.
-   * @param lock the condition's lock, which the caller must hold and which other threads may hold only briefly
+   * Waits until the condition is signalled or the timeout expires. Like any wait on a condition,
+   * this method may also return spuriously.
+   *
+   * @param lock the condition's lock, which the caller must hold and which other threads may hold
+   *     only briefly
    */
   @SuppressWarnings("WaitNotInLoop") // The caller provides the loop.
   public void await(ReentrantLock lock, Condition changed, long nanos) throws InterruptedException {

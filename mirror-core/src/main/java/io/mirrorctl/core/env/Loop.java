@@ -4,9 +4,11 @@ import java.time.Duration;
 import java.util.concurrent.Executor;
 
 /**
- * A single-threaded event loop. The loop runs its tasks one at a time in submission order, so state that only those tasks access needs no lock.
+ * A single-threaded event loop. The loop runs its tasks one at a time in submission order, so state
+ * that only those tasks access needs no lock.
  *
- * <p>Tasks must not block. An exception from a task is a bug in the loop's owner, and is passed to the handler that the loop was created with. After {@link #close}, new tasks are silently dropped.
+ * <p>Tasks must not block. An exception from a task is a bug in the loop's owner, and is passed to
+ * the handler that the loop was created with. After {@link #close}, new tasks are silently dropped.
  */
 public interface Loop extends Executor, AutoCloseable {
 
@@ -49,6 +51,6 @@ public interface Loop extends Executor, AutoCloseable {
    * @param broken called with any exception that a task throws; the loop keeps running
    */
   static Loop start(String name, Thread.UncaughtExceptionHandler broken) {
-    return new ThreadLoop(name, broken);
+    return new ThreadEventLoop(name, broken);
   }
 }

@@ -25,9 +25,7 @@ public final class TextRecordReader {
     lines = AT_LINE.splitToList(text);
   }
 
-  /**
-   * A builder for a text record in the format that {@link TextRecordReader} parses.
-   */
+  /** A builder for a text record in the format that {@link TextRecordReader} parses. */
   public static final class Writer {
     private final StringBuilder text = new StringBuilder();
 

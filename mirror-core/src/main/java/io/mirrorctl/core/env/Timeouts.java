@@ -6,22 +6,21 @@ import java.time.Duration;
 /**
  * The timeouts that determine how long a failure in a cluster stalls clients.
  *
- * <p>Each layer waits longer than the layer below it needs to handle a failure. Without this ordering, one failed disk would make clients abandon a healthy node, or would make nodes eject each other. Only the ZooKeeper session timeout is configurable.
+ * <p>Each layer waits longer than the layer below it needs to handle a failure. Without this
+ * ordering, one failed disk would make clients abandon a healthy node, or would make nodes eject
+ * each other. Only the ZooKeeper session timeout is configurable.
  */
 public final class Timeouts {
-  /**
-   * The time within which a connection is reestablished after a simple reset.
-   */
+  /** The time within which a connection is reestablished after a simple reset. */
   public static final Duration RECONNECT = Duration.ofSeconds(2);
 
   /**
-   * The time within which a connection is reestablished after a network outage, including the backoff before the successful attempt.
+   * The time within which a connection is reestablished after a network outage, including the
+   * backoff before the successful attempt.
    */
   public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
 
-  /**
-   * How long a node tries to reach a disk before reporting the disk as unreachable.
-   */
+  /** How long a node tries to reach a disk before reporting the disk as unreachable. */
   public static final Duration PATH_PROBE = RECONNECT;
 
   /** How long a disk of a shared array may be connected without responding before it is failed. */
@@ -36,20 +35,22 @@ public final class Timeouts {
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
   /**
-   * How long a client waits for a connected node. This time lets the node detect a slow disk, probe the disk, wait for the probes of the other nodes, and fail the disk.
+   * How long a client waits for a connected node. This time lets the node detect a slow disk, probe
+   * the disk, wait for the probes of the other nodes, and fail the disk.
    */
   public static final Duration NODE_REQUEST =
       SLOW_DISK.plus(PATH_PROBE.multipliedBy(2)).plus(MEMBER_CHANGE);
 
-  /**
-   * How long a node may keep other nodes waiting before it is ejected.
-   */
+  /** How long a node may keep other nodes waiting before it is ejected. */
   public static final Duration PEER_RESPONSE = NODE_REQUEST.plusSeconds(5);
 
   private Timeouts() {}
 
   /**
-   * Returns how long requests wait for a disconnected disk server before the nodes probe the disk. If the server's host has died, the probes then end just as the session of that host's node expires. If only one node is cut off from the server, that node has enough time to leave the array first.
+   * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
+   * If the server's host has died, the probes then end just as the session of that host's node
+   * expires. If only one node is cut off from the server, that node has enough time to leave the
+   * array first.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

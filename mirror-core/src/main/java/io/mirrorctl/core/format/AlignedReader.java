@@ -9,7 +9,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A reader for arbitrary byte ranges of a device. The reader issues only requests that the device accepts: each is aligned to the minimum block size, is no longer than the maximum, and uses memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
+ * A reader for arbitrary byte ranges of a device. The reader issues only requests that the device
+ * accepts: each is aligned to the minimum block size, is no longer than the maximum, and uses
+ * memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
  */
 public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;
@@ -34,14 +36,16 @@ public final class AlignedReader {
   }
 
   /**
-   * Returns a reader that reports unreadable blocks as zeroes. Use this reader for nonessential areas, where a read error is no reason to reject the disk.
+   * Returns a reader that reports unreadable blocks as zeroes. Use this reader for nonessential
+   * areas, where a read error is no reason to reject the disk.
    */
   public static AlignedReader ignoringBadSectors(BlockDevice device) {
     return new AlignedReader(device, 0, device.sizeBytes(), true);
   }
 
   /**
-   * Returns a reader that treats a part of this device as a separate device. The new reader does not ignore read errors.
+   * Returns a reader that treats a part of this device as a separate device. The new reader does
+   * not ignore read errors.
    */
   public AlignedReader within(SectorRange part) {
     return new AlignedReader(device, start + part.startBytes(), part.lengthBytes(), false);

@@ -5,11 +5,20 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The location of the bad-block log on the members of a clustered array that was created with such a log. Linux's tools do not create clustered arrays with a bad-block log. The log has two adjacent locations before the blocks of the ownership record. An update is written to the inactive location, and takes effect when the superblock points to that location. A log is therefore never partly written, and never older or newer than its superblock.
+ * The location of the bad-block log on the members of a clustered array that was created with such
+ * a log. Linux's tools do not create clustered arrays with a bad-block log. The log has two
+ * adjacent locations before the blocks of the ownership record. An update is written to the
+ * inactive location, and takes effect when the superblock points to that location. A log is
+ * therefore never partly written, and never older or newer than its superblock.
  *
- * <p>In a clustered array that was created without a log, a member gets a <em>temporary</em> log if its rebuild finds sectors that are unreadable on all members. The member keeps the temporary log until the log is empty again. A temporary log is recognized by its position, in the two locations before the usual ones. Earlier releases treat a temporary log like any other log.
+ * <p>In a clustered array that was created without a log, a member gets a <em>temporary</em> log if
+ * its rebuild finds sectors that are unreadable on all members. The member keeps the temporary log
+ * until the log is empty again. A temporary log is recognized by its position, in the two locations
+ * before the usual ones. Earlier releases treat a temporary log like any other log.
  *
- * <p>mdadm also gives a log to disks that it adds to a clustered array, and always places that log shortly after the superblock. Nothing may be recorded in mdadm's log, because Linux nodes would not notify each other of new entries.
+ * <p>mdadm also gives a log to disks that it adds to a clustered array, and always places that log
+ * shortly after the superblock. Nothing may be recorded in mdadm's log, because Linux nodes would
+ * not notify each other of new entries.
  *
  * <p>Units: sectors. Offsets are relative to the superblock.
  */
@@ -21,11 +30,9 @@ public final class BadBlockLogLayout {
 
   private BadBlockLogLayout() {}
 
-  /**
-   * Returns the offset of the first of the two log locations on a new member.
-   */
+  /** Returns the offset of the first of the two log locations on a new member. */
   static long first(long dataOffset, int slots) {
-    long end = dataOffset - ClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
+    long end = dataOffset - OwnershipClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
     return (end / (2 * SECTORS) - 1) * (2 * SECTORS);
   }
 
@@ -33,7 +40,7 @@ public final class BadBlockLogLayout {
    * Returns whether sectors that this member cannot write are recorded in a log that all nodes use.
    */
   public static boolean hasClusteredLog(Superblock member) {
-    return member.has(Feature.CLUSTERED)
+    return member.has(SuperblockFeature.CLUSTERED)
         && member.bblogSize() == SECTORS
         && member.dataOffset() >= MIN_DATA_OFFSET
         && member.superOffset() + member.bblogOffset() >= member.dataOffset() / 2;
@@ -53,7 +60,7 @@ public final class BadBlockLogLayout {
     var places = SectorRange.ofLength(member.superOffset() + offset, 2 * SECTORS);
     boolean isFree =
         !places.overlaps(bitmap.range())
-            && NoteArea.of(member, List.of(bitmap.range())).stream()
+            && ArrayNoteArea.of(member, List.of(bitmap.range())).stream()
                 .noneMatch(notes -> notes.range().overlaps(places));
     return isFree ? Optional.of(with) : Optional.empty();
   }
@@ -67,9 +74,7 @@ public final class BadBlockLogLayout {
     return (int) first(member.dataOffset(), slots) - 2 * SECTORS;
   }
 
-  /**
-   * Returns the offset of the alternate log location, given the offset of one location.
-   */
+  /** Returns the offset of the alternate log location, given the offset of one location. */
   public static int other(int offset) {
     return offset ^ SECTORS;
   }

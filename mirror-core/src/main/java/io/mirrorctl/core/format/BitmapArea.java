@@ -6,7 +6,9 @@ import static com.google.common.base.Preconditions.checkElementIndex;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * The location of a write-intent bitmap's slots on a member. The location is the same on every member of an array.
+ * The location of a write-intent bitmap's slots on a member. The location is the same on every
+ * member of an array.
+ *
  * @param startSector the device sector of slot 0
  * @param geometry the geometry of each slot
  * @param slots the number of slots, which is one unless the array is clustered

@@ -15,9 +15,7 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
   /** The size of the header at the start of each slot. */
   public static final int HEADER_BYTES = 256;
 
-  /**
-   * The page size in bytes. The offset of each slot from slot 0 is a multiple of the page size.
-   */
+  /** The page size in bytes. The offset of each slot from slot 0 is a multiple of the page size. */
   public static final int PAGE_BYTES = 4096;
 
   /**

@@ -63,7 +63,7 @@ public record BitmapHeader(
     checkArgument(
         chunksize >= 0 && chunksize <= 0xFFFF_FFFFL, "chunksize %s exceeds 32 bits", chunksize);
     checkArgument(
-        FixedText.bytesOf(clusterName).length <= CLUSTER_NAME_BYTES,
+        FixedWidthTextCodec.bytesOf(clusterName).length <= CLUSTER_NAME_BYTES,
         "cluster name \"%s\" is longer than %s bytes",
         clusterName,
         CLUSTER_NAME_BYTES);

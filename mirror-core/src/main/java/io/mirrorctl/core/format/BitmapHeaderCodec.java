@@ -66,7 +66,8 @@ public final class BitmapHeaderCodec {
           header,
           version == 3
               ? "bitmap version 3 has its bits in the byte order of the host that wrote it"
-              : "bitmap version 6 is lockless; the array gets an internal bitmap when it" + " is assembled");
+              : "bitmap version 6 is lockless; the array gets an internal bitmap when it"
+                  + " is assembled");
     }
     if (version != BitmapHeader.VERSION_INTERNAL && version != BitmapHeader.VERSION_CLUSTERED) {
       return corrupt("version", "4 or 5", Integer.toUnsignedString(version));
@@ -125,7 +126,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Returns the chunk size in bytes. A lockless bitmap stores its chunk size in sectors, so that value is converted.
+   * Returns the chunk size in bytes. A lockless bitmap stores its chunk size in sectors, so that
+   * value is converted.
    */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));
@@ -147,7 +149,7 @@ public final class BitmapHeaderCodec {
         b.getInt(AT_WRITE_BEHIND),
         b.getInt(AT_SECTORS_RESERVED),
         b.getInt(AT_NODES),
-        FixedText.get(b, AT_CLUSTER_NAME, CLUSTER_NAME_BYTES));
+        FixedWidthTextCodec.get(b, AT_CLUSTER_NAME, CLUSTER_NAME_BYTES));
   }
 
   /**
@@ -177,7 +179,7 @@ public final class BitmapHeaderCodec {
     b.putInt(AT_WRITE_BEHIND, h.writeBehind());
     b.putInt(AT_SECTORS_RESERVED, h.sectorsReserved());
     b.putInt(AT_NODES, h.nodes());
-    FixedText.put(b, AT_CLUSTER_NAME, CLUSTER_NAME_BYTES, h.clusterName());
+    FixedWidthTextCodec.put(b, AT_CLUSTER_NAME, CLUSTER_NAME_BYTES, h.clusterName());
     for (int i = AT_PAD; i < BYTES; i++) {
       b.put(i, (byte) 0);
     }

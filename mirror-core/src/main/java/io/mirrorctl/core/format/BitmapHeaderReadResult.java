@@ -7,12 +7,14 @@ public sealed interface BitmapHeaderReadResult {
   record Valid(BitmapHeader header) implements BitmapHeaderReadResult {}
 
   /**
-   * The result for an area that contains only zeroes, which means that no header was ever written there.
+   * The result for an area that contains only zeroes, which means that no header was ever written
+   * there.
    */
   record Absent() implements BitmapHeaderReadResult {}
 
   /**
-   * The result for an area that contains foreign data, or a header with an invalid value. The slot's bits cannot be used.
+   * The result for an area that contains foreign data, or a header with an invalid value. The
+   * slot's bits cannot be used.
    */
   record Corrupt(String field, String expected, String found) implements BitmapHeaderReadResult {
     @Override

@@ -20,7 +20,7 @@ record BitmapHeaders(
   private static final long FIRST_SECTOR = Superblock.SUPER_OFFSET + SuperblockRules.BLOCK_SECTORS;
 
   static BitmapHeaders read(AlignedReader reader, Superblock s) throws IOException {
-    if (!s.has(Feature.BITMAP_OFFSET)) {
+    if (!s.has(SuperblockFeature.BITMAP_OFFSET)) {
       return NONE;
     }
     long start = s.superOffset() + s.bitmapOffset();
@@ -33,7 +33,7 @@ record BitmapHeaders(
               "a location between superblock and data",
               Integer.toString(s.bitmapOffset())));
     }
-    BitmapHeaderReadResult first = judge(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
+    BitmapHeaderReadResult first = validate(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
     if (!(first instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
       return broken(s, first);
     }
@@ -49,7 +49,7 @@ record BitmapHeaders(
     }
     var reads = ImmutableList.<BitmapHeaderReadResult>builder().add(first);
     for (int slot = 1; slot < area.slots(); slot++) {
-      BitmapHeaderReadResult read = judge(headerAt(reader, area.slotOffsetBytes(slot)), s);
+      BitmapHeaderReadResult read = validate(headerAt(reader, area.slotOffsetBytes(slot)), s);
       reads.add(checkAgainstFirstSlot(read, header));
     }
     BitmapKind kind =
@@ -72,7 +72,7 @@ record BitmapHeaders(
 
   private static BitmapHeaders broken(Superblock s, BitmapHeaderReadResult first) {
     boolean clustered =
-        s.has(Feature.CLUSTERED)
+        s.has(SuperblockFeature.CLUSTERED)
             || (first instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader h, String _)
                 && h.version() == BitmapHeader.VERSION_CLUSTERED);
     return new BitmapHeaders(
@@ -87,7 +87,7 @@ record BitmapHeaders(
   }
 
   /** Validates a header against the superblock. */
-  private static BitmapHeaderReadResult judge(BitmapHeaderReadResult read, Superblock s) {
+  private static BitmapHeaderReadResult validate(BitmapHeaderReadResult read, Superblock s) {
     if (!(read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
       return read;
     }
@@ -98,7 +98,7 @@ record BitmapHeaders(
     if (s.level() == 1 && !haveSameLayout(header.syncSize(), s.size(), header.chunksize())) {
       return differs("sync_size", Long.toUnsignedString(s.size()), header.syncSize());
     }
-    if (header.version() == BitmapHeader.VERSION_INTERNAL && s.has(Feature.CLUSTERED)) {
+    if (header.version() == BitmapHeader.VERSION_INTERNAL && s.has(SuperblockFeature.CLUSTERED)) {
       return differs("version", "5 on a clustered array", header.version());
     }
     return read;
@@ -126,7 +126,9 @@ record BitmapHeaders(
   }
 
   /**
-   * Returns whether arrays of the two sizes have their bitmap slots at the same locations. If so, a header with either size is valid for the chunks that exist at both sizes. A crash during a resize can leave headers with different sizes.
+   * Returns whether arrays of the two sizes have their bitmap slots at the same locations. If so, a
+   * header with either size is valid for the chunks that exist at both sizes. A crash during a
+   * resize can leave headers with different sizes.
    */
   private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others

@@ -10,7 +10,9 @@ import java.util.OptionalLong;
 import java.util.TreeSet;
 
 /**
- * A scanner that checks whether a disk contains data of any kind. The scanner reads the whole first and last MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank, and so do blocks of 0xFF bytes, which erased flash memory returns.
+ * A scanner that checks whether a disk contains data of any kind. The scanner reads the whole first
+ * and last MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank,
+ * and so do blocks of 0xFF bytes, which erased flash memory returns.
  */
 public final class BlankDiskScanner {
   private static final long END_BYTES = 1 << 20;
@@ -32,6 +34,7 @@ public final class BlankDiskScanner {
 
   /**
    * Returns the byte offset of a block that is not blank, or empty if no such block was found.
+   *
    * @param from the offset before which data is ignored
    */
   public OptionalLong find(long from) throws IOException {

@@ -7,9 +7,12 @@ import java.util.UUID;
 import java.util.zip.CRC32C;
 
 /**
- * The common 40-byte header of the metadata blocks that mirrorctl adds to md's on-disk format. The header consists of a 16-byte text that names the kind of block, a version, a checksum, and the array's UUID (docs/reference/formats.md).
+ * The common 40-byte header of the metadata blocks that mirrorctl adds to md's on-disk format. The
+ * header consists of a 16-byte text that names the kind of block, a version, a checksum, and the
+ * array's UUID (docs/reference/formats.md).
  *
- * <p>Buffers are little-endian and hold their block starting at index 0. No method changes a buffer's position.
+ * <p>Buffers are little-endian and hold their block starting at index 0. No method changes a
+ * buffer's position.
  */
 final class BlockHeader {
 

@@ -6,29 +6,32 @@ import static com.google.common.base.Preconditions.checkElementIndex;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * The layout of the area in which each member stores the checksums of an array; see docs/reference/formats.md. The area follows the array's data, so clients, resyncs, rebuilds and Linux do not see it. The area contains a label, then the invalid-page marks of each slot, and then the checksum pages.
+ * The layout of the area in which each member stores the checksums of an array; see
+ * docs/reference/formats.md. The area follows the array's data, so clients, resyncs, rebuilds and
+ * Linux do not see it. The area contains a label, then the invalid-page marks of each slot, and
+ * then the checksum pages.
  *
- * <p>A <em>value</em> is the checksum of one block of the array. A <em>page</em> holds the checksums of adjacent blocks. A <em>mark</em> is a bit that indicates that a page is not valid.
+ * <p>A <em>value</em> is the checksum of one block of the array. A <em>page</em> holds the
+ * checksums of adjacent blocks. A <em>mark</em> is a bit that indicates that a page is not valid.
  *
  * <p>Units: offsets are bytes from the start of the array's data.
+ *
  * @param arrayBytes the size of the array; a partial last block has no checksum
  * @param slots the number of slots in the array's bitmap
- * @param valuesPerPage the number of checksums in a page, normally {@link #MAX_VALUES_PER_PAGE}; a lower number gives a small array several pages
+ * @param valuesPerPage the number of checksums in a page, normally {@link #MAX_VALUES_PER_PAGE}; a
+ *     lower number gives a small array several pages
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
-   * The number of data bytes that one checksum covers. The label, each checksum page and each block of invalid-page marks also have this size.
+   * The number of data bytes that one checksum covers. The label, each checksum page and each block
+   * of invalid-page marks also have this size.
    */
   public static final int BLOCK_BYTES = 4096;
 
-  /**
-   * The number of checksums that fit into a page.
-   */
+  /** The number of checksums that fit into a page. */
   public static final int MAX_VALUES_PER_PAGE = 1000;
 
-  /**
-   * The number of invalid-page marks, one bit each, that fit into one block.
-   */
+  /** The number of invalid-page marks, one bit each, that fit into one block. */
   public static final int MARKS_PER_BLOCK = MAX_VALUES_PER_PAGE * Integer.SIZE;
 
   private static final long MAX_PAGES = 1 << 28;
@@ -74,7 +77,8 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   }
 
   /**
-   * Returns the offset of the checksum label in an array of the given size, assuming that the array has checksums.
+   * Returns the offset of the checksum label in an array of the given size, assuming that the array
+   * has checksums.
    */
   public static long labelAt(long arrayBytes) {
     return Math.ceilDiv(arrayBytes, BLOCK_BYTES) * BLOCK_BYTES;
@@ -85,9 +89,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return new ChecksumArea(bytes, slots, valuesPerPage);
   }
 
-  /**
-   * Returns the number of data blocks that can have a checksum.
-   */
+  /** Returns the number of data blocks that can have a checksum. */
   public long blocks() {
     return arrayBytes / BLOCK_BYTES;
   }
@@ -96,16 +98,12 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return (int) Math.ceilDiv(blocks(), valuesPerPage);
   }
 
-  /**
-   * Returns the number of blocks that each slot needs for its invalid-page marks.
-   */
+  /** Returns the number of blocks that each slot needs for its invalid-page marks. */
   public int markBlocks() {
     return Math.ceilDiv(pages(), MARKS_PER_BLOCK);
   }
 
-  /**
-   * Returns the offset of one of the blocks that hold a slot's invalid-page marks.
-   */
+  /** Returns the offset of one of the blocks that hold a slot's invalid-page marks. */
   public long marksAt(int slot, int index) {
     checkElementIndex(slot, slots, "slot");
     checkElementIndex(index, markBlocks(), "block of marks");
@@ -123,30 +121,25 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageAt(pages() - 1) + BLOCK_BYTES;
   }
 
-  /**
-   * Returns the page that holds the checksum of the given block.
-   */
+  /** Returns the page that holds the checksum of the given block. */
   public int pageOf(long block) {
     return (int) (block / valuesPerPage);
   }
 
-  /**
-   * Returns the first page that holds checksums for the given range.
-   */
+  /** Returns the first page that holds checksums for the given range. */
   public int firstPage(SectorRange range) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /**
-   * Returns the page after the last page that holds checksums for the given range.
-   */
+  /** Returns the page after the last page that holds checksums for the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);
   }
 
   /**
-   * Returns the number of checksums in a page. The last page may have fewer checksums than the other pages.
+   * Returns the number of checksums in a page. The last page may have fewer checksums than the
+   * other pages.
    */
   public int valuesOf(int page) {
     return (int) Math.min(valuesPerPage, blocks() - (long) page * valuesPerPage);

@@ -84,7 +84,9 @@ public final class ChecksumCodec {
 
   /**
    * Encodes a block of a slot's invalid-page marks.
-   * @param marks one bit for each checksum page; bit 0 belongs to the first page that this block covers
+   *
+   * @param marks one bit for each checksum page; bit 0 belongs to the first page that this block
+   *     covers
    */
   public static void encodeMarks(ByteBuffer into, UUID array, int slot, int index, BitSet marks) {
     ByteBuffer b = MARKS.begin(into, BLOCK_BYTES, array);
@@ -95,7 +97,8 @@ public final class ChecksumCodec {
   }
 
   /**
-   * Decodes a block of invalid-page marks. Returns empty if the data is not the given block of the given slot.
+   * Decodes a block of invalid-page marks. Returns empty if the data is not the given block of the
+   * given slot.
    */
   public static Optional<BitSet> marks(ByteBuffer block, UUID array, int slot, int index) {
     return valid(block, MARKS, array)

@@ -34,7 +34,8 @@ public record DamageRecord(
   public static final int MAX_RANGES = 1024;
 
   /**
-   * The maximum number of per-member counters of corrupt blocks. The least recently updated counters are dropped first.
+   * The maximum number of per-member counters of corrupt blocks. The least recently updated
+   * counters are dropped first.
    */
   public static final int MAX_COUNTERS = 128;
 
@@ -80,9 +81,7 @@ public record DamageRecord(
     return withSectors(damaged.without(range), differing.without(range), uncertain.without(range));
   }
 
-  /**
-   * Returns a copy of this record in which a member's count of corrupt blocks is increased.
-   */
+  /** Returns a copy of this record in which a member's count of corrupt blocks is increased. */
   public DamageRecord plusWrongBlocks(UUID member, long blocks) {
     Map<UUID, Long> counters = new LinkedHashMap<>(wrongBlocks);
     counters.remove(member);

@@ -3,7 +3,10 @@ package io.mirrorctl.core.format;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * A recognizer for Linux's lockless bitmap (version 6), which has a state byte for each chunk instead of a bit. The state bytes are not imported, because members may differ in chunks of any state; for example, chunks that were never written were never synchronized. The header of a lockless bitmap records the chunk size in sectors.
+ * A recognizer for Linux's lockless bitmap (version 6), which has a state byte for each chunk
+ * instead of a bit. The state bytes are not imported, because members may differ in chunks of any
+ * state; for example, chunks that were never written were never synchronized. The header of a
+ * lockless bitmap records the chunk size in sectors.
  */
 public final class LocklessBitmap {
   static final int VERSION = 6;

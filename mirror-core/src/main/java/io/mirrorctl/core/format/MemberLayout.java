@@ -7,7 +7,9 @@ import java.util.Optional;
 import java.util.stream.LongStream;
 
 /**
- * The on-disk layout of a new member with version 1.2 metadata. The layout follows mdadm's rules, except that the data offset is increased if many slots or small chunks would not fit otherwise.
+ * The on-disk layout of a new member with version 1.2 metadata. The layout follows mdadm's rules,
+ * except that the data offset is increased if many slots or small chunks would not fit otherwise.
+ *
  * @param deviceSectors the size of the device
  * @param dataOffset the first data sector
  * @param dataSize the number of sectors available for data on this device
@@ -15,7 +17,8 @@ import java.util.stream.LongStream;
  * @param bitmapKind clustered, internal or none
  * @param bitmapChunkBytes the number of bytes that one bit covers; 0 without a bitmap
  * @param slots the number of bitmap slots; 0 without a bitmap
- * @param bblogOffset the number of sectors from the superblock to the bad-block log; 0 if there is no log
+ * @param bblogOffset the number of sectors from the superblock to the bad-block log; 0 if there is
+ *     no log
  * @param bblogSize the size of the bad-block log in sectors; 0 if there is no log
  */
 public record MemberLayout(
@@ -93,7 +96,8 @@ public record MemberLayout(
       return new Outcome.Refused(geometry.tooManyChunks());
     }
     int slots = kind == BitmapKind.CLUSTERED ? nodes : 1;
-    long behindBitmap = kind == BitmapKind.INTERNAL ? BBLOG_SECTORS : ClaimArea.sectors(slots);
+    long behindBitmap =
+        kind == BitmapKind.INTERNAL ? BBLOG_SECTORS : OwnershipClaimArea.sectors(slots);
     long needed = bitmapEnd(geometry, slots) + behindBitmap;
     if (needed > dataOffset) {
       dataOffset = Math.ceilDiv(needed, MIB_SECTORS) * MIB_SECTORS;
@@ -133,7 +137,8 @@ public record MemberLayout(
     }
     if (kind == BitmapKind.CLUSTERED && (nodes < 2 || nodes > BitmapHeaderCodec.MAX_NODES)) {
       return Optional.of(
-          "%s nodes: a clustered bitmap has 2 to %s slots".formatted(nodes, BitmapHeaderCodec.MAX_NODES));
+          "%s nodes: a clustered bitmap has 2 to %s slots"
+              .formatted(nodes, BitmapHeaderCodec.MAX_NODES));
     }
     boolean chunkFits =
         chunkBytes == 0
@@ -270,9 +275,9 @@ public record MemberLayout(
   }
 
   /** Returns the location of the ownership record, which only clustered arrays have. */
-  public Optional<ClaimArea> claimArea() {
+  public Optional<OwnershipClaimArea> claimArea() {
     return bitmapKind == BitmapKind.CLUSTERED
-        ? Optional.of(new ClaimArea(dataOffset - ClaimArea.sectors(slots), slots))
+        ? Optional.of(new OwnershipClaimArea(dataOffset - OwnershipClaimArea.sectors(slots), slots))
         : Optional.empty();
   }
 }

@@ -69,7 +69,7 @@ public record MemberMetadata(
 
   private static BadBlockLogReadResult readBadBlocks(
       AlignedReader reader, Superblock s, BitmapHeaders bitmap) throws IOException {
-    if (!s.has(Feature.BAD_BLOCKS)) {
+    if (!s.has(SuperblockFeature.BAD_BLOCKS)) {
       return new BadBlockLogReadResult.Absent();
     }
     Optional<SectorRange> place = badBlockLogRange(s, reader.deviceSectors());
@@ -85,7 +85,8 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the location of the bad-block log according to the superblock, or empty if that location is not between the superblock and the data.
+   * Returns the location of the bad-block log according to the superblock, or empty if that
+   * location is not between the superblock and the data.
    */
   private static Optional<SectorRange> badBlockLogRange(Superblock s, long deviceSectors) {
     long start = s.superOffset() + s.bblogOffset();
@@ -99,7 +100,9 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered array that was created without a log. Also returns empty if the log's recorded location overlaps the bitmap or is not between the superblock and the data.
+   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered
+   * array that was created without a log. Also returns empty if the log's recorded location
+   * overlaps the bitmap or is not between the superblock and the data.
    */
   public Optional<SectorRange> badBlockArea() {
     if (!(superblock instanceof SuperblockReadResult.Valid(Superblock s))
@@ -116,10 +119,10 @@ public record MemberMetadata(
    * Returns the location of the ownership record, or empty if the array is not clustered or there
    * is no room.
    */
-  public Optional<ClaimArea> claimArea() {
+  public Optional<OwnershipClaimArea> claimArea() {
     return superblock instanceof SuperblockReadResult.Valid(Superblock s)
             && bitmapKind == BitmapKind.CLUSTERED
-        ? bitmapArea.flatMap(area -> ClaimArea.of(s, area))
+        ? bitmapArea.flatMap(area -> OwnershipClaimArea.of(s, area))
         : Optional.empty();
   }
 
@@ -129,7 +132,7 @@ public record MemberMetadata(
    * @param device the device from which this metadata was read
    * @throws IllegalArgumentException if there is no such slot or its header is not valid
    */
-  public SlotImage readSlot(BlockDevice device, int slot) throws IOException {
+  public BitmapSlotImage readSlot(BlockDevice device, int slot) throws IOException {
     checkArgument(
         slot >= 0
             && slot < bitmapHeaders.size()
@@ -151,7 +154,7 @@ public record MemberMetadata(
       part.get(bits, at, length);
       at += length;
     }
-    return new SlotImage(header, bits);
+    return new BitmapSlotImage(header, bits);
   }
 
   /**
@@ -159,13 +162,14 @@ public record MemberMetadata(
    *
    * @param device the device from which this metadata was read
    */
-  public Trace readTrace(BlockDevice device, int slot) throws IOException {
+  public WriteTraceCounter readTrace(BlockDevice device, int slot) throws IOException {
     if (slot >= bitmapHeaders.size()
         || !(bitmapHeaders.get(slot) instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))
-        || !Trace.hasRoom(header.geometry().chunks())) {
-      return Trace.NONE;
+        || !WriteTraceCounter.hasRoom(header.geometry().chunks())) {
+      return WriteTraceCounter.NONE;
     }
     long end = bitmapArea.orElseThrow().slotRange(slot).end() * SectorRange.SECTOR_BYTES;
-    return Trace.decode(new AlignedReader(device).read(end - Trace.BYTES, Trace.BYTES));
+    return WriteTraceCounter.decode(
+        new AlignedReader(device).read(end - WriteTraceCounter.BYTES, WriteTraceCounter.BYTES));
   }
 }

@@ -3,14 +3,20 @@ package io.mirrorctl.core.format;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The layout of the redo area, the journal in which an array keeps atomic writes until they are written in place; see docs/reference/formats.md. The area is at the end of the array's data, because existing members have no room for it before the data. Clients see only the data that precedes the area.
+ * The layout of the redo area, the journal in which an array keeps atomic writes until they are
+ * written in place; see docs/reference/formats.md. The area is at the end of the array's data,
+ * because existing members have no room for it before the data. Clients see only the data that
+ * precedes the area.
+ *
  * @param start the area's first byte in the array, which is also the size that clients see
- * @param places the number of journal slots, one for each node that can use the array concurrently. A shared slot would need a lock, and a dead node would keep that lock until its lease expired
+ * @param places the number of journal slots, one for each node that can use the array concurrently.
+ *     A shared slot would need a lock, and a dead node would keep that lock until its lease expired
  * @param mostBytes the maximum size of one write
  */
 public record RedoArea(long start, int places, int mostBytes) {
   /**
-   * The size of the label, and of the header before each write's data. Everything in the area is aligned to this size.
+   * The size of the label, and of the header before each write's data. Everything in the area is
+   * aligned to this size.
    */
   public static final int BLOCK_BYTES = 4096;
 
@@ -40,7 +46,8 @@ public record RedoArea(long start, int places, int mostBytes) {
   }
 
   /**
-   * Returns the offset of the redo area's label in an array of the given size, assuming that the array has a redo area.
+   * Returns the offset of the redo area's label in an array of the given size, assuming that the
+   * array has a redo area.
    */
   public static long labelAt(long arrayBytes) {
     return (arrayBytes & -BLOCK_BYTES) - BLOCK_BYTES;

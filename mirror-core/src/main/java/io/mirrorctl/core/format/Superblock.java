@@ -21,7 +21,7 @@ import java.util.stream.Stream;
  * was read is written back unchanged. Values are known to be in range only if {@link
  * SuperblockCodec#decode} reports the superblock as valid.
  *
- * @param featureMap the bits of {@link Feature}
+ * @param featureMap the bits of {@link SuperblockFeature}
  * @param setUuid the array's UUID
  * @param setName the array's name, often {@code homehost:name}; at most 32 bytes of UTF-8
  * @param ctime the raw creation time: 40 bits of seconds since 1970, with 24 bits of microseconds
@@ -32,7 +32,7 @@ import java.util.stream.Stream;
  * @param chunksize the RAID chunk size in sectors; 0 for RAID1
  * @param raidDisks the number of roles
  * @param bitmapOffset the signed distance in sectors from the superblock to the bitmap; valid only
- *     with {@link Feature#BITMAP_OFFSET}
+ *     with {@link SuperblockFeature#BITMAP_OFFSET}
  * @param newLevel used only during a reshape
  * @param reshapePosition used only during a reshape; in array sectors
  * @param deltaDisks used only during a reshape
@@ -43,8 +43,8 @@ import java.util.stream.Stream;
  * @param dataOffset the first data sector of this device
  * @param dataSize the number of sectors available for data on this device
  * @param superOffset the sector of the superblock; 8 in version 1.2
- * @param recoveryOffset with {@link Feature#RECOVERY_OFFSET}, the data sector below which this
- *     device has been rebuilt; without it, in a clustered array, the set of members that
+ * @param recoveryOffset with {@link SuperblockFeature#RECOVERY_OFFSET}, the data sector below which
+ *     this device has been rebuilt; without it, in a clustered array, the set of members that
  *     {@linkplain #isLeaving are leaving}
  * @param devNumber this device's permanent index in {@code devRoles}, which is not its role
  * @param cntCorrectedRead the number of read errors corrected so far
@@ -110,9 +110,7 @@ public record Superblock(
   /** The maximum number of devices that one superblock can list, including failed devices. */
   public static final int MAX_DEV = 1920;
 
-  /**
-   * A flag in {@code devflags}: reads go to this device only if no other device can be read.
-   */
+  /** A flag in {@code devflags}: reads go to this device only if no other device can be read. */
   public static final int WRITE_MOSTLY = 1;
 
   /**
@@ -128,13 +126,14 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}, stored in {@code utime} above the microseconds, which end at bit 59. Linux clears the upper bits when it writes the superblock, so a missing flag reveals such a write. No other field can serve this purpose: Linux rejects a disk with nonzero padding, and the event count can rise and fall again.
+   * The flag for {@link #keepsRedo}, stored in {@code utime} above the microseconds, which end at
+   * bit 59. Linux clears the upper bits when it writes the superblock, so a missing flag reveals
+   * such a write. No other field can serve this purpose: Linux rejects a disk with nonzero padding,
+   * and the event count can rise and fall again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
-  /**
-   * The flag for {@link #keepsChecksums}, stored in {@code utime} like {@link #KEEPS_REDO}.
-   */
+  /** The flag for {@link #keepsChecksums}, stored in {@code utime} like {@link #KEEPS_REDO}. */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
   private static final UUID NO_UUID = new UUID(0, 0);
@@ -151,7 +150,7 @@ public record Superblock(
    */
   public Superblock {
     checkArgument(
-        FixedText.bytesOf(setName).length <= SET_NAME_BYTES,
+        FixedWidthTextCodec.bytesOf(setName).length <= SET_NAME_BYTES,
         "array name \"%s\" is longer than %s bytes",
         setName,
         SET_NAME_BYTES);
@@ -180,14 +179,16 @@ public record Superblock(
   }
 
   /**
-   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a role. If event counts are equal, a disk that is not being rebuilt is preferred, because a disk under rebuild cannot record which members {@linkplain #isLeaving are leaving}.
+   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a
+   * role. If event counts are equal, a disk that is not being rebuilt is preferred, because a disk
+   * under rebuild cannot record which members {@linkplain #isLeaving are leaving}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
     return onDisks
         .filter(Superblock::isActive)
         .max(
             Comparator.comparingLong(Superblock::events)
-                .thenComparing(own -> !own.has(Feature.RECOVERY_OFFSET))
+                .thenComparing(own -> !own.has(SuperblockFeature.RECOVERY_OFFSET))
                 .thenComparing(Superblock::isSettled));
   }
 
@@ -197,14 +198,15 @@ public record Superblock(
   }
 
   /**
-   * Returns the device numbers of the disks that have the given role. Two disks share a role while one is replacing the other.
+   * Returns the device numbers of the disks that have the given role. Two disks share a role while
+   * one is replacing the other.
    */
   public IntStream holders(int role) {
     return IntStream.range(0, devRoles.length()).filter(number -> devRoles.get(number) == role);
   }
 
   /** Returns whether the feature's bit is set. */
-  public boolean has(Feature feature) {
+  public boolean has(SuperblockFeature feature) {
     return feature.isIn(featureMap);
   }
 
@@ -233,14 +235,21 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the given member is leaving: its removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its role, and no node has continued without it. The state is stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux neither reads nor preserves that field on a disk that is not being rebuilt.
+   * Returns whether the given member is leaving: its removal is durable on this disk, but perhaps
+   * not yet on all disks. A leaving member keeps its role, and no node has continued without it.
+   * The state is stored in {@code recoveryOffset}, as one bit for each device number below 64.
+   * Linux neither reads nor preserves that field on a disk that is not being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Returns whether this member has all data, judging by how far its event count lags behind the freshest superblock. A member lags by one event if a node died while changing the array. A member lags by two events if that change removes the member and a second node died while completing the change. A lag of two is safe to accept, because a device number cannot be reassigned to another disk and marked as leaving within two changes.
+   * Returns whether this member has all data, judging by how far its event count lags behind the
+   * freshest superblock. A member lags by one event if a node died while changing the array. A
+   * member lags by two events if that change removes the member and a second node died while
+   * completing the change. A lag of two is safe to accept, because a device number cannot be
+   * reassigned to another disk and marked as leaving within two changes.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -250,11 +259,14 @@ public record Superblock(
 
   /** Returns whether no member is {@linkplain #isLeaving leaving}. */
   public boolean isSettled() {
-    return !has(Feature.CLUSTERED) || has(Feature.RECOVERY_OFFSET) || recoveryOffset == 0;
+    return !has(SuperblockFeature.CLUSTERED)
+        || has(SuperblockFeature.RECOVERY_OFFSET)
+        || recoveryOffset == 0;
   }
 
   /**
-   * Returns a copy of this superblock in which the leaving members are marked as faulty. The superblock reaches that state once all nodes have applied the removal.
+   * Returns a copy of this superblock in which the leaving members are marked as faulty. The
+   * superblock reaches that state once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -300,7 +312,9 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the program that wrote this superblock was aware of the array's {@link RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because they overwrite {@code utime} before they write data.
+   * Returns whether the program that wrote this superblock was aware of the array's {@link
+   * RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because they overwrite
+   * {@code utime} before they write data.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -315,7 +329,9 @@ public record Superblock(
   }
 
   /**
-   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds that mdadm passes to it, so {@code mdadm --grow} fails if the stored {@code ctime} includes microseconds.
+   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds
+   * that mdadm passes to it, so {@code mdadm --grow} fails if the stored {@code ctime} includes
+   * microseconds.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;
@@ -552,13 +568,13 @@ public record Superblock(
     }
 
     /** Sets the feature's bit. */
-    public Builder with(Feature feature) {
+    public Builder with(SuperblockFeature feature) {
       featureMap |= feature.mask();
       return this;
     }
 
     /** Clears the feature's bit. */
-    public Builder without(Feature feature) {
+    public Builder without(SuperblockFeature feature) {
       featureMap &= ~feature.mask();
       return this;
     }

@@ -135,7 +135,7 @@ public final class SuperblockCodec {
     return Superblock.builder()
         .featureMap(b.getInt(AT_FEATURE_MAP))
         .setUuid(MdUuid.at(b, AT_SET_UUID))
-        .setName(FixedText.get(b, AT_SET_NAME, SET_NAME_BYTES))
+        .setName(FixedWidthTextCodec.get(b, AT_SET_NAME, SET_NAME_BYTES))
         .ctime(b.getLong(AT_CTIME))
         .level(b.getInt(AT_LEVEL))
         .layout(b.getInt(AT_LAYOUT))
@@ -185,7 +185,7 @@ public final class SuperblockCodec {
     b.putInt(AT_MAJOR_VERSION, 1);
     b.putInt(AT_FEATURE_MAP, s.featureMap());
     MdUuid.put(b, AT_SET_UUID, s.setUuid());
-    FixedText.put(b, AT_SET_NAME, SET_NAME_BYTES, s.setName());
+    FixedWidthTextCodec.put(b, AT_SET_NAME, SET_NAME_BYTES, s.setName());
     b.putLong(AT_CTIME, s.ctime());
     b.putInt(AT_LEVEL, s.level());
     b.putInt(AT_LAYOUT, s.layout());
@@ -248,7 +248,9 @@ public final class SuperblockCodec {
   }
 
   /**
-   * Returns the checksum of a superblock as an unsigned 32-bit value. The checksum is the sum of the superblock's words, with the checksum field treated as zero and the carry folded in once.
+   * Returns the checksum of a superblock as an unsigned 32-bit value. The checksum is the sum of
+   * the superblock's words, with the checksum field treated as zero and the carry folded in once.
+   *
    * @param block a buffer whose position is at the start of the superblock
    * @param maxDev the number of roles, at most {@link Superblock#MAX_DEV}
    */

@@ -24,7 +24,9 @@ public sealed interface SuperblockReadResult {
   }
 
   /**
-   * A superblock that has a correct checksum but must not be used to assemble an array. The superblock has an unsupported level or version, an unknown feature, or a value out of range.
+   * A superblock that has a correct checksum but must not be used to assemble an array. The
+   * superblock has an unsupported level or version, an unknown feature, or a value out of range.
+   *
    * @param superblock the superblock, for display only; its values are not validated
    * @param reason a human-readable list of all problems
    */

@@ -18,7 +18,8 @@ public final class SuperblockRules {
   static final int MAX_BBLOG_SECTORS = 8;
 
   /**
-   * The number of sectors reserved for the superblock. No other structure may begin within these sectors.
+   * The number of sectors reserved for the superblock. No other structure may begin within these
+   * sectors.
    */
   public static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
@@ -43,7 +44,7 @@ public final class SuperblockRules {
   }
 
   private void checkKind() {
-    int unknown = s.featureMap() & ~Feature.KNOWN;
+    int unknown = s.featureMap() & ~SuperblockFeature.KNOWN;
     require(unknown == 0, "feature bits 0x%x are unknown", unknown);
     require(
         s.superOffset() == Superblock.SUPER_OFFSET,
@@ -61,16 +62,19 @@ public final class SuperblockRules {
         "logical_block_size %s is none of 512, 1024, 2048 and 4096",
         Integer.toUnsignedString(block));
     require(
-        !s.has(Feature.RESHAPE_ACTIVE)
-            && !s.has(Feature.RESHAPE_BACKWARDS)
-            && !s.has(Feature.NEW_OFFSET),
+        !s.has(SuperblockFeature.RESHAPE_ACTIVE)
+            && !s.has(SuperblockFeature.RESHAPE_BACKWARDS)
+            && !s.has(SuperblockFeature.NEW_OFFSET),
         "a reshape is in progress; let Linux finish it");
-    require(!s.has(Feature.JOURNAL), "the array has a write journal");
+    require(!s.has(SuperblockFeature.JOURNAL), "the array has a write journal");
     require(
-        !s.has(Feature.PPL) && !s.has(Feature.MULTIPLE_PPLS), "the array has a partial parity log");
-    require(!s.has(Feature.RAID0_LAYOUT), "feature RAID0_LAYOUT on an array that is not RAID 0");
+        !s.has(SuperblockFeature.PPL) && !s.has(SuperblockFeature.MULTIPLE_PPLS),
+        "the array has a partial parity log");
     require(
-        !s.has(Feature.CLUSTERED) || s.has(Feature.BITMAP_OFFSET),
+        !s.has(SuperblockFeature.RAID0_LAYOUT),
+        "feature RAID0_LAYOUT on an array that is not RAID 0");
+    require(
+        !s.has(SuperblockFeature.CLUSTERED) || s.has(SuperblockFeature.BITMAP_OFFSET),
         "a clustered array without a bitmap");
   }
 
@@ -108,7 +112,7 @@ public final class SuperblockRules {
         dataOffset >= s.superOffset() + SuperblockCodec.sectors(s),
         "data_offset %s lies inside the superblock",
         dataOffset);
-    if (s.has(Feature.BITMAP_OFFSET)) {
+    if (s.has(SuperblockFeature.BITMAP_OFFSET)) {
       require(
           s.bitmapOffset() >= BLOCK_SECTORS
               && s.bitmapOffset() % BLOCK_SECTORS == 0
@@ -118,14 +122,14 @@ public final class SuperblockRules {
           s.bitmapOffset(),
           dataOffset);
     }
-    if (s.has(Feature.BAD_BLOCKS)) {
+    if (s.has(SuperblockFeature.BAD_BLOCKS)) {
       checkBadBlockLog();
     }
   }
 
   private void checkBadBlockLog() {
     require(
-        !s.has(Feature.CLUSTERED) || BadBlockLogLayout.hasClusteredLog(s),
+        !s.has(SuperblockFeature.CLUSTERED) || BadBlockLogLayout.hasClusteredLog(s),
         "bad blocks were recorded on a clustered array, where other nodes cannot see them");
     require(
         s.bblogSize() > 0 && s.bblogSize() <= MAX_BBLOG_SECTORS,
@@ -162,7 +166,7 @@ public final class SuperblockRules {
         Long.toUnsignedString(s.resyncOffset()),
         Long.toUnsignedString(s.size()));
     require(
-        !s.has(Feature.RECOVERY_OFFSET) || isPosition(s.recoveryOffset()),
+        !s.has(SuperblockFeature.RECOVERY_OFFSET) || isPosition(s.recoveryOffset()),
         "recovery_offset %s exceeds size %s",
         Long.toUnsignedString(s.recoveryOffset()),
         Long.toUnsignedString(s.size()));

@@ -1,18 +1,24 @@
 package io.mirrorctl.core.readd;
 
 /**
- * One failure of a disk, identified by the array's event counts before and after the failure. Every re-add raises the event count, so two reports describe the same failure if and only if their intervals overlap.
+ * One failure of a disk, identified by the array's event counts before and after the failure. Every
+ * re-add raises the event count, so two reports describe the same failure if and only if their
+ * intervals overlap.
+ *
  * @param before the last event count at which the disk was in use
  * @param after the highest event count that the disk's superblock can have while this failure lasts
  */
 public record DiskFailure(FailureCause cause, long before, long after) {
   /**
-   * The maximum number of events by which interrupted membership changes can leave a member behind the array.
+   * The maximum number of events by which interrupted membership changes can leave a member behind
+   * the array.
    */
   public static final int MAX_LAG = 2;
 
   /**
-   * Returns whether a disk with the given event count is unchanged since this failure. Any other event count means that the disk has been used since the failure, or that the disk is an older copy.
+   * Returns whether a disk with the given event count is unchanged since this failure. Any other
+   * event count means that the disk has been used since the failure, or that the disk is an older
+   * copy.
    */
   public boolean explains(long diskEvents) {
     return diskEvents >= before - MAX_LAG && diskEvents <= after;

@@ -11,11 +11,13 @@ import java.util.stream.Stream;
 
 /**
  * The entry that the {@link FailureRecord} stores for one disk.
+ *
  * @param failure the disk's current failure, with the cause {@code NONE} while the disk is in use
  * @param failureTimes the times of the disk's recent failures, in seconds since the epoch
  * @param readyNodes the incarnations of the nodes that agree to re-add the disk now
  * @param lastError why the last automatic re-add failed, or an empty string
- * @param refused whether the last re-add was refused to protect data on the disk, so that an operator must decide
+ * @param refused whether the last re-add was refused to protect data on the disk, so that an
+ *     operator must decide
  * @param returned whether the disk is in use again after a transient failure
  */
 public record DiskHistory(
@@ -43,7 +45,8 @@ public record DiskHistory(
   }
 
   /**
-   * Returns how long the disk must keep responding before a re-add. Each recent failure doubles the required time.
+   * Returns how long the disk must keep responding before a re-add. Each recent failure doubles the
+   * required time.
    */
   public Duration stableTime() {
     int doublings = cause() == FailureCause.SHUTDOWN ? 0 : failureTimes.size() - 1;
@@ -51,7 +54,8 @@ public record DiskHistory(
   }
 
   /**
-   * Applies a failure report. The report may arrive late, or may duplicate the report of another node.
+   * Applies a failure report. The report may arrive late, or may duplicate the report of another
+   * node.
    */
   DiskHistory failed(DiskId reported, DiskFailure report, Instant now) {
     if (report.precedes(failure)) {
@@ -69,7 +73,8 @@ public record DiskHistory(
   }
 
   /**
-   * Returns whether the disk has become unreachable too often. Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
+   * Returns whether the disk has become unreachable too often. Planned restarts and a full disk
+   * never count as flapping, because only timeouts stall clients.
    */
   private boolean isFlapping() {
     return cause() == FailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
@@ -84,7 +89,8 @@ public record DiskHistory(
   }
 
   /**
-   * Returns the failure times that count toward flapping. The count restarts when an operator has had to re-add the disk.
+   * Returns the failure times that count toward flapping. The count restarts when an operator has
+   * had to re-add the disk.
    */
   private ImmutableList<Long> countedTimes() {
     return cause() == FailureCause.NONE || cause().isTransient()
@@ -92,9 +98,7 @@ public record DiskHistory(
         : ImmutableList.of();
   }
 
-  /**
-   * Records that the disk is in use again, unless the disk failed after the given event count.
-   */
+  /** Records that the disk is in use again, unless the disk failed after the given event count. */
   DiskHistory inUse(DiskId current, long events) {
     boolean unchanged = cause() == FailureCause.NONE && disk.number() == current.number();
     return unchanged || events < failure.after()
@@ -115,7 +119,8 @@ public record DiskHistory(
   }
 
   /**
-   * Extends the failure's interval to the given event count. The entry then still matches the disk if a re-add writes that event count and is interrupted.
+   * Extends the failure's interval to the given event count. The entry then still matches the disk
+   * if a re-add writes that event count and is interrupted.
    */
   public DiskHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

@@ -5,6 +5,7 @@ import java.util.UUID;
 
 /**
  * The identity of a current or former member of an array.
+ *
  * @param uuid the device UUID in the disk's superblock
  * @param number the disk's device number in the array
  * @param name the disk's path or URL on the node that recorded the identity
@@ -24,9 +25,7 @@ public record DiskId(UUID uuid, int number, String name) {
     return new DiskId(new UUID(0, number), number, "disk number " + number);
   }
 
-  /**
-   * Returns whether the disk's UUID and name are known, rather than placeholders.
-   */
+  /** Returns whether the disk's UUID and name are known, rather than placeholders. */
   public boolean isIdentified() {
     return !uuid.equals(new UUID(0, number));
   }

@@ -5,7 +5,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The interface through which the automatic re-add accesses the disks of this host. All methods may block.
+ * The interface through which the automatic re-add accesses the disks of this host. All methods may
+ * block.
  */
 public interface DiskLocator {
   /**
@@ -17,20 +18,21 @@ public interface DiskLocator {
 
   /**
    * Finds a member that was missing when the array started because an operator excluded it.
-   * @return empty if the disk is unavailable, or if the operator meant to start the array with the disk
+   *
+   * @return empty if the disk is unavailable, or if the operator meant to start the array with the
+   *     disk
    */
   default Optional<DiskId> findExcluded(DiskId disk) {
     return Optional.empty();
   }
 
   /**
-   * Opens a disk for the array and passes the disk to the action. The disk is closed if the action throws an exception.
+   * Opens a disk for the array and passes the disk to the action. The disk is closed if the action
+   * throws an exception.
    */
   void open(String name, Action action) throws IOException;
 
-  /**
-   * An action that takes ownership of an open disk.
-   */
+  /** An action that takes ownership of an open disk. */
   @FunctionalInterface
   interface Action {
     void accept(BlockDevice disk) throws IOException;

@@ -4,7 +4,9 @@ import io.mirrorctl.core.block.DeviceException;
 import java.io.IOException;
 
 /**
- * The reason why a disk left its array. Nodes can observe different causes for the same failure, in which case the constant that is declared later takes precedence. The names of the constants are stored in the failure record.
+ * The reason why a disk left its array. Nodes can observe different causes for the same failure, in
+ * which case the constant that is declared later takes precedence. The names of the constants are
+ * stored in the failure record.
  */
 public enum FailureCause {
   /** The disk is in use. */
@@ -28,9 +30,7 @@ public enum FailureCause {
     this.description = description;
   }
 
-  /**
-   * Returns the cause that corresponds to the I/O error for which a member is marked as faulty.
-   */
+  /** Returns the cause that corresponds to the I/O error for which a member is marked as faulty. */
   public static FailureCause of(IOException error) {
     return switch (DeviceException.kindOf(error)) {
       case GONE, TIMEOUT, VOLATILE_LOSS -> UNREACHABLE;
@@ -40,9 +40,7 @@ public enum FailureCause {
     };
   }
 
-  /**
-   * Returns whether a disk that failed for this cause may be re-added automatically.
-   */
+  /** Returns whether a disk that failed for this cause may be re-added automatically. */
   public boolean isTransient() {
     return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;
   }

@@ -18,9 +18,12 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * The persistent record of why the disks of one array failed. A superblock shows only that a disk is not in use, and not whether an operator wants the disk to stay out of the array.
+ * The persistent record of why the disks of one array failed. A superblock shows only that a disk
+ * is not in use, and not whether an operator wants the disk to stay out of the array.
  *
- * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is therefore safe: the disks then wait for an operator.
+ * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
+ * therefore safe: the disks then wait for an operator.
+ *
  * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
  * @param disks the entries, with the most recently changed entry last
  */
@@ -78,9 +81,7 @@ public record FailureRecord(
     return find(disk.uuid()).isPresent() ? rest : rest.with(placeholder.get().withDisk(disk));
   }
 
-  /**
-   * Changes an entry, unless the entry's failure or cause has changed since the caller read it.
-   */
+  /** Changes an entry, unless the entry's failure or cause has changed since the caller read it. */
   public FailureRecord update(DiskHistory seen, UnaryOperator<DiskHistory> change) {
     return current(seen).map(change).map(this::with).orElse(this);
   }

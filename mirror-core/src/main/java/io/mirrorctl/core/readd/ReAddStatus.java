@@ -2,6 +2,7 @@ package io.mirrorctl.core.readd;
 
 /**
  * A report of whether a faulty or missing member will be re-added automatically.
+ *
  * @param disk the member's path or URL
  * @param reason a human-readable clause, which includes the command to run if the operator must act
  */

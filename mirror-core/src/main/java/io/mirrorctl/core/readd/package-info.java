@@ -1,9 +1,12 @@
 /**
- * The state that the automatic re-add of disks uses. The re-add loop is {@code AutomaticReAdd} in the array package.
+ * The state that the automatic re-add of disks uses. The re-add loop is {@code AutomaticReAdd} in
+ * the array package.
  *
  * <p>Not API: may change in any release.
  *
- * <p>A {@link FailureStore} holds the {@link FailureRecord} of an array, with one {@link DiskHistory} for each disk. A {@link ReturnWatch} probes a failed disk through the host's {@link DiskLocator}, and {@link ReAddStatus} reports the outcome.
+ * <p>A {@link FailureStore} holds the {@link FailureRecord} of an array, with one {@link
+ * DiskHistory} for each disk. A {@link FailedDiskMonitor} probes a failed disk through the host's
+ * {@link DiskLocator}, and {@link ReAddStatus} reports the outcome.
  */
 @NullMarked
 package io.mirrorctl.core.readd;

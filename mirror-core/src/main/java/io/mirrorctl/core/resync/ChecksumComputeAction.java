@@ -13,7 +13,9 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The background action that computes an array's missing checksums from its data, in passes from the start of the array to its end. This action yields to all other actions, and later resumes where it stopped.
+ * The background action that computes an array's missing checksums from its data, in passes from
+ * the start of the array to its end. This action yields to all other actions, and later resumes
+ * where it stopped.
  *
  * <p>Threading: runs on one thread. Any thread may call {@link #isDue} and {@link #progress}.
  */
@@ -21,24 +23,27 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node computes checksums before it releases the permit. The limit is needed because other nodes that want to compute checksums cannot request the permit.
+   * How long this node computes checksums before it releases the permit. The limit is needed
+   * because other nodes that want to compute checksums cannot request the permit.
    */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The pause after an error, and between two passes over a shared array. On a shared array every write leaves checksums to be computed, so passes would otherwise run continuously.
+   * The pause after an error, and between two passes over a shared array. On a shared array every
+   * write leaves checksums to be computed, so passes would otherwise run continuously.
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * The minimum number of bytes that a range counts against the speed limit, because even a short range costs a seek.
+   * The minimum number of bytes that a range counts against the speed limit, because even a short
+   * range costs a seek.
    */
   private static final long MIN_RANGE_BYTES = 64 << 10;
 
   private final Scrubbing scrubbing;
   private final ChecksumMaintenance work;
   private final boolean isShared;
-  private final Pace pace;
+  private final SyncSpeedLimiter pace;
   private final SyncThread thread;
   private final Env env;
   private volatile long position;
@@ -48,7 +53,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
     this.scrubbing = array.scrubbing();
     this.work = array.checksums().work();
     this.isShared = isShared;
-    this.pace = new Pace(env, array::clientRequests);
+    this.pace = new SyncSpeedLimiter(env, array::clientRequests);
     this.thread = thread;
     this.env = env;
     this.pausedUntil = env.ticker().read();
@@ -72,7 +77,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
 
   /** Runs until the end of the array, or until the action has to yield. */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    WindowAnnouncer windows = thread.windows(permit, this::ahead);
+    ResyncWindowAnnouncer windows = thread.windows(permit, this::ahead);
     try {
       if (fill(permit, windows)) {
         position = 0;
@@ -88,13 +93,13 @@ final class ChecksumComputeAction implements SyncThread.Action {
     }
   }
 
-  private boolean fill(ClusterPort.Permit permit, WindowAnnouncer windows)
+  private boolean fill(ClusterPort.Permit permit, ResyncWindowAnnouncer windows)
       throws IOException, InterruptedException {
     long began = env.ticker().read();
     long first = work.unfilled(position, 1).map(SectorRange::start).orElse(position);
     for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
       List<SectorRange> batch = windows.enter(next);
-      var _ = ParallelRanges.runAll(batch, scrubbing::fill, env);
+      var _ = ParallelRangeRunner.runAll(batch, scrubbing::fill, env);
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       work.checkpoint();
       SyncSpeed limits = thread.speed();

@@ -22,8 +22,8 @@ final class CopyAction implements SyncThread.Action {
 
   private final SyncPass pass;
   private final ClusterPort.Permit permit;
-  private final WindowAnnouncer windows;
-  private final Pace pace;
+  private final ResyncWindowAnnouncer windows;
+  private final SyncSpeedLimiter pace;
   private final SyncThread thread;
   private final Env env;
   private final long total;
@@ -32,7 +32,8 @@ final class CopyAction implements SyncThread.Action {
   private DeviceException unreadable;
   private int skipped;
 
-  CopyAction(SyncPass pass, ClusterPort.Permit permit, Pace pace, SyncThread thread, Env env) {
+  CopyAction(
+      SyncPass pass, ClusterPort.Permit permit, SyncSpeedLimiter pace, SyncThread thread, Env env) {
     this.pass = pass;
     this.permit = permit;
     this.windows = thread.windows(permit, pass::ahead);
@@ -53,8 +54,11 @@ final class CopyAction implements SyncThread.Action {
   }
 
   /**
-   * Runs the pass, and returns whether everything was copied. A result of false means that another pass is needed.
-   * @throws IOException on an error, including when some chunks could not be read and the rest has been copied
+   * Runs the pass, and returns whether everything was copied. A result of false means that another
+   * pass is needed.
+   *
+   * @throws IOException on an error, including when some chunks could not be read and the rest has
+   *     been copied
    */
   boolean run() throws IOException, InterruptedException {
     boolean open = true;
@@ -114,7 +118,8 @@ final class CopyAction implements SyncThread.Action {
     List<SectorRange> batch = windows.enter(ranges);
     batchBytes = SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES;
     try {
-      boolean done = ParallelRanges.runAll(batch, pass::copy, env).stream().allMatch(each -> each);
+      boolean done =
+          ParallelRangeRunner.runAll(batch, pass::copy, env).stream().allMatch(each -> each);
       position = batch.getLast().end();
       return done;
     } catch (DeviceException e) {

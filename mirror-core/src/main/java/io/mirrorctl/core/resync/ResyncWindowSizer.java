@@ -3,9 +3,14 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A controller that sizes resync windows so that no write waits for a window longer than {@link #BOUND_NANOS}. A window is announced when the copying of the previous window starts, and blocks other nodes until the next window becomes current. A write can therefore wait for the copying of two windows and for one announcement.
+ * A controller that sizes resync windows so that no write waits for a window longer than {@link
+ * #BOUND_NANOS}. A window is announced when the copying of the previous window starts, and blocks
+ * other nodes until the next window becomes current. A write can therefore wait for the copying of
+ * two windows and for one announcement.
  *
- * <p>The copying of each window is always allowed at least a quarter of the bound, because announcements would otherwise take nearly all of the time. A write can therefore wait longer than the bound if an announcement takes more than half of the bound.
+ * <p>The copying of each window is always allowed at least a quarter of the bound, because
+ * announcements would otherwise take nearly all of the time. A write can therefore wait longer than
+ * the bound if an announcement takes more than half of the bound.
  *
  * <p>Threading: confined to one thread.
  */

@@ -26,7 +26,7 @@ final class ScrubAction implements SyncThread.Action {
   private final boolean isResumable;
   private final ChecksumMaintenance checksums;
   private final Scrubbing.Correction correction;
-  private final Pace pace;
+  private final SyncSpeedLimiter pace;
   private final SyncThread thread;
   private final Env env;
   private final List<Mismatch> found = new ArrayList<>();
@@ -37,7 +37,8 @@ final class ScrubAction implements SyncThread.Action {
   private long lastCheckpoint;
 
   /**
-   * The position of the first unrepaired mismatch. The saved position never passes this one, so that a resumed check reports the mismatch again.
+   * The position of the first unrepaired mismatch. The saved position never passes this one, so
+   * that a resumed check reports the mismatch again.
    */
   private long firstDifference = Long.MAX_VALUE;
 
@@ -45,7 +46,7 @@ final class ScrubAction implements SyncThread.Action {
       MirrorArray array,
       Scrubbing.Correction correction,
       OptionalLong resumeAt,
-      Pace pace,
+      SyncSpeedLimiter pace,
       SyncThread thread,
       Env env) {
     this.damage = array.damage();
@@ -76,10 +77,11 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Runs the scrub from the current position. Returns empty if the scrub yielded to other work and has to be run again.
+   * Runs the scrub from the current position. Returns empty if the scrub yielded to other work and
+   * has to be run again.
    */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    WindowAnnouncer windows = thread.windows(permit, scrubbing::ahead);
+    ResyncWindowAnnouncer windows = thread.windows(permit, scrubbing::ahead);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -90,7 +92,8 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Passes the scrub position to the damage log, which saves the position within seconds or when the array stops.
+   * Passes the scrub position to the damage log, which saves the position within seconds or when
+   * the array stops.
    */
   private void checkpoint() {
     lastCheckpoint = env.ticker().read();
@@ -100,11 +103,11 @@ final class ScrubAction implements SyncThread.Action {
     }
   }
 
-  private Optional<ScrubReport> check(ClusterPort.Permit permit, WindowAnnouncer windows)
+  private Optional<ScrubReport> check(ClusterPort.Permit permit, ResyncWindowAnnouncer windows)
       throws IOException, InterruptedException {
     for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
       List<SectorRange> batch = windows.enter(next);
-      ParallelRanges.runAll(batch, range -> scrubbing.check(range, correction), env)
+      ParallelRangeRunner.runAll(batch, range -> scrubbing.check(range, correction), env)
           .forEach(mismatches -> mismatches.forEach(this::add));
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();

@@ -22,7 +22,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * The background thread that keeps the members of one array identical. The thread copies data whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it is otherwise idle. Actions run one at a time, within the speed limits.
+ * The background thread that keeps the members of one array identical. The thread copies data
+ * whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it
+ * is otherwise idle. Actions run one at a time, within the speed limits.
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
@@ -33,7 +35,8 @@ public final class SyncThread implements AutoCloseable {
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * The interval at which the throttled sync thread checks whether another node has requested the resync permit.
+   * The interval at which the throttled sync thread checks whether another node has requested the
+   * resync permit.
    */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -60,9 +63,7 @@ public final class SyncThread implements AutoCloseable {
   private boolean scrubCancelled;
   private Action running;
 
-  /**
-   * The sync thread while it waits for a permit from the cluster; otherwise null.
-   */
+  /** The sync thread while it waits for a permit from the cluster; otherwise null. */
   private Thread waiting;
 
   /** An action that the thread runs. */
@@ -107,7 +108,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether the thread is idle as defined by {@link #isIdle}, ignoring the computation of checksums.
+   * Returns whether the thread is idle as defined by {@link #isIdle}, ignoring the computation of
+   * checksums.
    */
   public boolean isSettled() {
     return locked(() ->
@@ -164,7 +166,7 @@ public final class SyncThread implements AutoCloseable {
   private CompletableFuture<ScrubReport> request(
       Scrubbing.Correction correction, OptionalLong resumeAt) throws IOException {
     array.scrubbing().validate(correction);
-    Pace pace = new Pace(env, array::clientRequests);
+    SyncSpeedLimiter pace = new SyncSpeedLimiter(env, array::clientRequests);
     ScrubAction action = new ScrubAction(array, correction, resumeAt, pace, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());
     lock.lock();
@@ -296,7 +298,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether a copy should start. After a failed pass, a copy starts only when the thread has been woken or the retry delay has passed. The caller must hold the lock.
+   * Returns whether a copy should start. After a failed pass, a copy starts only when the thread
+   * has been woken or the retry delay has passed. The caller must hold the lock.
    */
   private boolean isCopyDue() {
     boolean tooEarly = backingOff && !woken && env.ticker().read() < retryAt;
@@ -343,7 +346,9 @@ public final class SyncThread implements AutoCloseable {
       turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
-      if (request != null) { // Fail the scrub request, because a pending request would be retried immediately.
+      if (request
+          != null) { // Fail the scrub request, because a pending request would be retried
+                     // immediately.
         fail(request, e);
       }
       return;
@@ -355,7 +360,9 @@ public final class SyncThread implements AutoCloseable {
       copyDue &= !onlyFills;
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
-        copy(new CopyAction(pass.get(), permit, new Pace(env, array::clientRequests), this, env));
+        copy(
+            new CopyAction(
+                pass.get(), permit, new SyncSpeedLimiter(env, array::clientRequests), this, env));
       } else if (copyDue && !isDone()) {
         backOffFor(RECHECK_NANOS);
       } else if (request != null) {
@@ -382,7 +389,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Waits until no other node runs a conflicting action, and returns the permit to run this node's action. {@link #close} interrupts the wait.
+   * Waits until no other node runs a conflicting action, and returns the permit to run this node's
+   * action. {@link #close} interrupts the wait.
    */
   private ClusterPort.Permit permit(boolean onlyFills) throws IOException, InterruptedException {
     lock.lock();
@@ -480,8 +488,11 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused the action. The sleep ends early if other work, such as a repair, is waiting for this action.
-   * @param limits the limits from which the time was computed; a change of the limits ends the sleep
+   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused
+   * the action. The sleep ends early if other work, such as a repair, is waiting for this action.
+   *
+   * @param limits the limits from which the time was computed; a change of the limits ends the
+   *     sleep
    * @return false if the action has to end
    */
   boolean throttle(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
@@ -506,7 +517,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether the action has to end because the operator has paused this node's sync on a shared array. A paused node must not prevent other nodes from copying.
+   * Returns whether the action has to end because the operator has paused this node's sync on a
+   * shared array. A paused node must not prevent other nodes from copying.
    */
   boolean mustYieldForPause() {
     return cluster.isShared() && isPaused();
@@ -517,12 +529,13 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns the announcer through which an action informs other nodes of its resync windows. For an array that is not shared, the announcer does nothing.
+   * Returns the announcer through which an action informs other nodes of its resync windows. For an
+   * array that is not shared, the announcer does nothing.
    */
-  WindowAnnouncer windows(ClusterPort.Permit permit, WindowAnnouncer.Lookahead course) {
+  ResyncWindowAnnouncer windows(ClusterPort.Permit permit, ResyncWindowAnnouncer.Lookahead course) {
     return cluster.isShared()
-        ? new WindowAnnouncer.Announced(permit, course, env)
-        : new WindowAnnouncer.None();
+        ? new ResyncWindowAnnouncer.Announced(permit, course, env)
+        : new ResyncWindowAnnouncer.None();
   }
 
   /** The number of ranges that are copied or compared in parallel. */

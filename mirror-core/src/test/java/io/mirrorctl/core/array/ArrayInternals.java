@@ -1,16 +1,16 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
-import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 
 /** Gives tests access to the components of an assembled array. */
@@ -33,7 +33,7 @@ public final class ArrayInternals {
     return array.members;
   }
 
-  public UnresponsiveDisks silent() {
+  public UnresponsiveDiskPolicy silent() {
     return array.silent;
   }
 
@@ -45,7 +45,7 @@ public final class ArrayInternals {
     return array.gate;
   }
 
-  public SyncGate syncGate() {
+  public SyncThreadGate syncGate() {
     return array.syncGate;
   }
 
@@ -53,7 +53,7 @@ public final class ArrayInternals {
     return array.ranges;
   }
 
-  public SuspendList suspended() {
+  public SuspendedWriteRanges suspended() {
     return array.suspended;
   }
 
@@ -61,7 +61,7 @@ public final class ArrayInternals {
     return array.bitmap;
   }
 
-  public ExpectedDisks expected() {
+  public DiskIdentityMonitor expected() {
     return array.expected;
   }
 
@@ -69,7 +69,7 @@ public final class ArrayInternals {
     return array.checksums;
   }
 
-  public RedoReservation redo() {
+  public RedoAreaReservation redo() {
     return array.redo;
   }
 }

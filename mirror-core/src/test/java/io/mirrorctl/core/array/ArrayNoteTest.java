@@ -5,12 +5,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ArrayNoteArea;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -64,13 +64,13 @@ class ArrayNoteTest {
       assertThat(mirror.array().note().write("text")).isPositive();
       mirror.array().members().fail(disks.get(0).name());
       mirror.array().members().add(third, false);
-      await().atMost(GiveUp.AFTER).until(() -> !mirror.array().status().degraded());
-      await().atMost(GiveUp.AFTER).until(() -> holds(third, "text"));
+      await().atMost(TestTimeout.AFTER).until(() -> !mirror.array().status().degraded());
+      await().atMost(TestTimeout.AFTER).until(() -> holds(third, "text"));
     }
   }
 
   private static String text(LocalMirror mirror) throws IOException {
-    return mirror.array().note().read().map(NoteArea.Note::text).orElse("");
+    return mirror.array().note().read().map(ArrayNoteArea.Note::text).orElse("");
   }
 
   private static boolean holds(SimDisk disk, String text) {
@@ -88,7 +88,7 @@ class ArrayNoteTest {
       assertThat(mirror.array().note().write("new")).isPositive();
       disks.get(0).corrupt(PLACE.startBytes(), old);
       assertThat(text(mirror)).isEqualTo("new");
-      await().atMost(GiveUp.AFTER).until(() -> holds(disks.get(0), "new"));
+      await().atMost(TestTimeout.AFTER).until(() -> holds(disks.get(0), "new"));
     }
   }
 
@@ -96,7 +96,8 @@ class ArrayNoteTest {
   void aTextThatIsTooLongLeavesNoNote() throws IOException {
     try (LocalMirror mirror = ArrayRig.assemble(ArrayRig.newDisks(2))) {
       assertThat(mirror.array().note().write("text")).isPositive();
-      assertThat(mirror.array().note().write("x".repeat(NoteArea.MAX_TEXT_BYTES + 1))).isZero();
+      assertThat(mirror.array().note().write("x".repeat(ArrayNoteArea.MAX_TEXT_BYTES + 1)))
+          .isZero();
       assertThat(text(mirror)).isEmpty();
     }
   }
@@ -129,7 +130,7 @@ class ArrayNoteTest {
         }
         ArrayNote note = mirror.array().note();
         note.maintain();
-        NoteArea.Note found = note.read().orElseThrow();
+        ArrayNoteArea.Note found = note.read().orElseThrow();
         assertThat(note.isStale(found)).as("use %d", use).isEqualTo(use > 2);
         assertThat(found.seal() == 0).as("valid after a crash").isEqualTo(use < 2);
         assertThat(found.number()).isOne();

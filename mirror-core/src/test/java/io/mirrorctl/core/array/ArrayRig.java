@@ -3,17 +3,17 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -197,7 +197,7 @@ public final class ArrayRig {
 
   public static void awaitInSync(LocalMirror mirror) {
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .pollInterval(Duration.ofMillis(5))
         .until(() -> mirror.sync().isIdle());
   }
@@ -231,7 +231,7 @@ public final class ArrayRig {
     byte[] log = new byte[own.bblogSize() * SectorRange.SECTOR_BYTES];
     BadBlockLog.of(List.of(bad)).encode(own.bblogShift(), own.bblogSize()).get(log);
     disk.corrupt((own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES, log);
-    rewrite(disk, s -> s.with(Feature.BAD_BLOCKS));
+    rewrite(disk, s -> s.with(SuperblockFeature.BAD_BLOCKS));
   }
 
   /** Returns the byte offset of the data area on the disk. */

@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
-import io.mirrorctl.core.format.Feature;
-import io.mirrorctl.core.format.SlotImage;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -57,11 +57,13 @@ public final class BitmapCoverage {
     }
     Superblock own = place.candidate().superblock();
     boolean wasInSync =
-        own.isActive() && (!own.has(Feature.RECOVERY_OFFSET) || own.has(Feature.RECOVERY_BITMAP));
+        own.isActive()
+            && (!own.has(SuperblockFeature.RECOVERY_OFFSET)
+                || own.has(SuperblockFeature.RECOVERY_BITMAP));
     return wasInSync && own.events() >= cleared;
   }
 
-  private static SlotImage slot(CandidateDisk candidate, int slot) throws IOException {
+  private static BitmapSlotImage slot(CandidateDisk candidate, int slot) throws IOException {
     assertThat(candidate.metadata().bitmapHeaders().get(slot))
         .isInstanceOf(BitmapHeaderReadResult.Valid.class);
     return candidate.metadata().readSlot(candidate.device(), slot);

@@ -120,11 +120,11 @@ class CrashPointsTest {
   }
 
   private static UnaryOperator<BlockDevice> notDurable(LongPredicate where) {
-    return disk -> new LazyDisk(disk, true, where.negate());
+    return disk -> new FlushDroppingDisk(disk, true, where.negate());
   }
 
   private static BlockDevice withoutFlush(BlockDevice disk) {
-    return new LazyDisk(disk, false, _ -> true);
+    return new FlushDroppingDisk(disk, false, _ -> true);
   }
 
   private static UnaryOperator<BlockDevice> onlyOn(
@@ -207,7 +207,7 @@ class CrashPointsTest {
     AtomicBoolean filling = new AtomicBoolean();
     assertFound(
         "differ in chunk 0",
-        disk -> new EarlyClearing(disk, filling),
+        disk -> new EarlyBitClearingBug(disk, filling),
         Operation.FAIL_1,
         Operation.WRITE_0,
         Operation.READD,

@@ -3,13 +3,13 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -165,7 +165,7 @@ final class CrashRun {
           LocalMirror.assemble(
               "crash",
               handles.stream()
-                  .map(disk -> new StartingDisk(wrapper.apply(disk), Env.system().io()))
+                  .map(disk -> new AsyncBatchDisk(wrapper.apply(disk), Env.system().io()))
                   .toList(),
               options(),
               Env.system());
@@ -293,7 +293,7 @@ final class CrashRun {
 
   /** Returns a device that randomly starts reads and writes with or without a thread. */
   private static BlockDevice device(LocalMirror mirror, Random random) {
-    return random.nextBoolean() ? new StartingDevice(mirror.device()) : mirror.device();
+    return random.nextBoolean() ? new AsyncIoDevice(mirror.device()) : mirror.device();
   }
 
   private void change(LocalMirror mirror, int sector, boolean zero, Random random)
@@ -404,7 +404,7 @@ final class CrashRun {
     List<SimDisk> inSync = new ArrayList<>();
     for (SimDisk disk : disks) {
       Superblock own = ArrayRig.superblock(disk);
-      if (own.events() == newest && own.isActive() && !own.has(Feature.RECOVERY_OFFSET)) {
+      if (own.events() == newest && own.isActive() && !own.has(SuperblockFeature.RECOVERY_OFFSET)) {
         inSync.add(disk);
       }
     }

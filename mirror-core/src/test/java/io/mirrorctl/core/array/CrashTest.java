@@ -6,7 +6,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 import java.util.stream.LongStream;
@@ -91,7 +91,8 @@ class CrashTest {
     return Optional.empty();
   }
 
-  private static Optional<String> complaintOfOlderDisk(CrashRun.End end, UnaryOperator<Trace> lie) {
+  private static Optional<String> complaintOfOlderDisk(
+      CrashRun.End end, UnaryOperator<WriteTraceCounter> lie) {
     return complaint(
         BitmapKind.INTERNAL, end, 1000, disk -> new TraceCorruptingDevice(disk, lie), true);
   }
@@ -100,7 +101,7 @@ class CrashTest {
   @ParameterizedTest
   @EnumSource
   void anOlderStateWithoutATraceIsNoticed(CrashRun.End end) {
-    assertThat(complaintOfOlderDisk(end, _ -> Trace.NONE)).isPresent();
+    assertThat(complaintOfOlderDisk(end, _ -> WriteTraceCounter.NONE)).isPresent();
   }
 
   @Tag("slow")
@@ -112,7 +113,7 @@ class CrashTest {
                 end,
                 trace -> {
                   long backwards = (1L << 62) - trace.number();
-                  return new Trace(backwards, backwards - 1, 0);
+                  return new WriteTraceCounter(backwards, backwards - 1, 0);
                 }))
         .isPresent();
   }
@@ -124,7 +125,9 @@ class CrashTest {
   @ParameterizedTest
   @EnumSource
   void bitsThatAreClearedWithoutATraceAreNoticed(CrashRun.End end) {
-    assertThat(complaintOfOlderDisk(end, trace -> new Trace(trace.number(), trace.before(), 0)))
+    assertThat(
+            complaintOfOlderDisk(
+                end, trace -> new WriteTraceCounter(trace.number(), trace.before(), 0)))
         .hasValueSatisfying(message -> assertThat(message).containsAnyOf("differ", "is due"));
   }
 
@@ -132,7 +135,9 @@ class CrashTest {
   @Tag("slow")
   @Test
   void aFlushThatIsLeftOutIsNoticed() {
-    assertThat(complaint(BitmapKind.INTERNAL, 100, disk -> new LazyDisk(disk, false, _ -> true)))
+    assertThat(
+            complaint(
+                BitmapKind.INTERNAL, 100, disk -> new FlushDroppingDisk(disk, false, _ -> true)))
         .isPresent();
   }
 
@@ -143,7 +148,8 @@ class CrashTest {
             complaint(
                 BitmapKind.INTERNAL,
                 100,
-                disk -> new LazyDisk(disk, true, at -> at < SLOTS_START || at >= DATA_START)))
+                disk ->
+                    new FlushDroppingDisk(disk, true, at -> at < SLOTS_START || at >= DATA_START)))
         .hasValueSatisfying(message -> assertThat(message).contains("differ in chunk"));
   }
 
@@ -152,7 +158,9 @@ class CrashTest {
   void aDurableWriteThatIsNotIsNoticed() {
     assertThat(
             complaint(
-                BitmapKind.INTERNAL, 100, disk -> new LazyDisk(disk, true, at -> at < DATA_START)))
+                BitmapKind.INTERNAL,
+                100,
+                disk -> new FlushDroppingDisk(disk, true, at -> at < DATA_START)))
         .hasValueSatisfying(message -> assertThat(message).contains("sector"));
   }
 }

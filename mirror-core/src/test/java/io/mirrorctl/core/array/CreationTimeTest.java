@@ -73,7 +73,7 @@ class CreationTimeTest {
 
   @Test
   void theNextChangeMigratesARunningCluster() throws Exception {
-    List<SimDisk> disks = SharedRig.clustered(2);
+    List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     try (var cluster = new InProcessTestCluster(disks)) {
       cluster.joinIdle();
       legacy(disks);

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -20,9 +20,9 @@ import java.util.function.Supplier;
  * one step go to all members concurrently, and each step begins when the previous step has
  * completed on all members.
  *
- * <p>To determine the steps, the log is also the executor of the array's I/O. {@link LegIo} submits
- * the members' parts of an operation here, but executes the first member's part itself; that part
- * is recognized by its call stack.
+ * <p>To determine the steps, the log is also the executor of the array's I/O. {@link
+ * ParallelMemberIo} submits the members' parts of an operation here, but executes the first
+ * member's part itself; that part is recognized by its call stack.
  */
 public final class DiskLog implements Executor {
   private static final StackWalker STACK = StackWalker.getInstance();
@@ -95,12 +95,12 @@ public final class DiskLog implements Executor {
     }
   }
 
-  /** Returns the calls that led to {@code LegIo.run}; empty outside that method. */
+  /** Returns the calls that led to {@code ParallelMemberIo.run}; empty outside that method. */
   private static String asker() {
     return STACK.walk(frames ->
         frames
             .dropWhile(frame ->
-                !frame.getClassName().equals(LegIo.class.getName())
+                !frame.getClassName().equals(ParallelMemberIo.class.getName())
                     || !frame.getMethodName().equals("run"))
             .skip(1)
             .map(frame -> frame.getClassName() + frame.getMethodName() + frame.getByteCodeIndex())

@@ -3,10 +3,10 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -95,7 +95,7 @@ class EveryOperationFaultTest {
       mirror =
           ArrayRig.assemble(
               OPTIONS,
-              disks.stream().map(disk -> new StartingDisk(disk, Env.system().io())).toList());
+              disks.stream().map(disk -> new AsyncBatchDisk(disk, Env.system().io())).toList());
     } catch (DeviceException | ArrayException e) {
       assertThat(e.getMessage()).contains("operation");
       return;
@@ -121,7 +121,7 @@ class EveryOperationFaultTest {
 
   /** Returns a device that randomly starts reads and writes with or without a thread. */
   private static BlockDevice device(LocalMirror mirror, Random ways) {
-    return ways.nextBoolean() ? new StartingDevice(mirror.device()) : mirror.device();
+    return ways.nextBoolean() ? new AsyncIoDevice(mirror.device()) : mirror.device();
   }
 
   private static void write(

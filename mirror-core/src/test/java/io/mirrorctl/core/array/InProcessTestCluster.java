@@ -1,13 +1,13 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -93,7 +93,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   /** Returns a cluster whose disks can also start reads and writes without a thread. */
   public static InProcessTestCluster starting(List<SimDisk> disks) {
     return new InProcessTestCluster(
-        disks, Env.system(), (disk, _) -> new StartingDisk(disk, Env.system().io()));
+        disks, Env.system(), (disk, _) -> new AsyncBatchDisk(disk, Env.system().io()));
   }
 
   /**
@@ -248,7 +248,7 @@ public final class InProcessTestCluster implements AutoCloseable {
       throw new InterruptedIOException("interrupted while waiting for the token");
     }
     try {
-      new SharedChange(this, sender, change).run();
+      new ClusterMemberSetChange(this, sender, change).run();
     } finally {
       if (ticket != null && !sender.isDead()) {
         token.release(ticket);
@@ -368,8 +368,8 @@ public final class InProcessTestCluster implements AutoCloseable {
   // ---- death
 
   void died() {
-    token.look();
-    resync.look();
+    token.wakeWaiters();
+    resync.wakeWaiters();
   }
 
   /** Kills a node and recovers from its death. */
@@ -381,7 +381,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   /** Treats a node's lease as expired, so that none of its requests is still in flight. */
   void notice(TestNode dead) {
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .pollInterval(Duration.ofMillis(1))
         .until(() -> dead.inFlight.get() == 0);
     synchronized (this) {
@@ -399,7 +399,7 @@ public final class InProcessTestCluster implements AutoCloseable {
   public void bury(TestNode dead) throws IOException {
     notice(dead);
     Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .pollInterval(Duration.ofMillis(1))
         .until(() -> dead.calling.get() == 0);
     Set<TestNode> held;
@@ -442,7 +442,7 @@ public final class InProcessTestCluster implements AutoCloseable {
     while (agreed.isPresent()) {
       for (TestNode node : survivors) {
         if (node != first) {
-          SharedChange.settle(node, agreed.get().events());
+          ClusterMemberSetChange.settle(node, agreed.get().events());
         }
       }
       try {
@@ -524,7 +524,7 @@ public final class InProcessTestCluster implements AutoCloseable {
 
   // ---- disk contents
 
-  public SlotImage slot(int disk, int slot) throws IOException {
+  public BitmapSlotImage slot(int disk, int slot) throws IOException {
     CandidateDisk candidate = CandidateDisk.read(disks.get(disk));
     return candidate.metadata().readSlot(disks.get(disk), slot);
   }

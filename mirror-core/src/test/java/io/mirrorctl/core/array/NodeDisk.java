@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.Transfer;
-import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
  * One node's path to a shared disk. It can break while the other nodes' paths work, can be observed
  * or stopped at any operation, and ends with the node's lease.
  */
-public final class NodeDisk implements VolatileDevice {
+public final class NodeDisk implements VolatileCacheDevice {
   private volatile BlockDevice leased;
   private final TestLease lease;
   private final boolean starts;
@@ -41,14 +41,14 @@ public final class NodeDisk implements VolatileDevice {
   /**
    * Creates a path.
    *
-   * @param disk the disk; if it is a {@link StartingDisk}, requests can also be started without a
+   * @param disk the disk; if it is a {@link AsyncBatchDisk}, requests can also be started without a
    *     thread
    * @param inFlight counts the node's operations on all disks
    */
   public NodeDisk(BlockDevice disk, TestLease lease, AtomicInteger inFlight) {
     this.leased = new LeasedDevice(disk, lease);
     this.lease = lease;
-    this.starts = disk instanceof StartingDisk;
+    this.starts = disk instanceof AsyncBatchDisk;
     this.inFlight = inFlight;
     this.sizeBytes = disk.sizeBytes();
   }
@@ -186,7 +186,7 @@ public final class NodeDisk implements VolatileDevice {
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     return starts
-        && new StartingDisk(this, Env.system().io()).start(batch, offset, buffer, transfer);
+        && new AsyncBatchDisk(this, Env.system().io()).start(batch, offset, buffer, transfer);
   }
 
   @Override

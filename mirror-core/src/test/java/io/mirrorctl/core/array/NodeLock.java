@@ -7,12 +7,11 @@ import java.util.Deque;
 import java.util.Optional;
 
 /**
- * A lock that one node of an {@link InProcessTestCluster} holds at a time. The lock is granted in request order.
+ * A lock that one node of an {@link InProcessTestCluster} holds at a time. The lock is granted in
+ * request order.
  */
 public final class NodeLock {
-  /**
-   * A position in the queue. The owner of the first ticket holds the lock.
-   */
+  /** A position in the queue. The owner of the first ticket holds the lock. */
   public static final class Ticket {
     private final TestNode node;
     private final boolean urgent;
@@ -31,6 +30,7 @@ public final class NodeLock {
 
   /**
    * Acquires the lock, and throws an exception if the node dies while waiting.
+   *
    * @param urgent whether the current holder is notified of the request
    */
   synchronized Ticket acquire(TestNode node, boolean urgent)
@@ -41,7 +41,8 @@ public final class NodeLock {
   }
 
   /**
-   * Acquires the lock for a node that recovers from another node's death. Returns an empty result while a dead node holds the lock.
+   * Acquires the lock for a node that recovers from another node's death. Returns an empty result
+   * while a dead node holds the lock.
    */
   synchronized Optional<Ticket> acquireFromLiving(TestNode node)
       throws DeviceException, InterruptedException {
@@ -81,18 +82,17 @@ public final class NodeLock {
     notifyAll();
   }
 
-  /**
-   * Releases the lock and the queue positions that a dead node held.
-   */
+  /** Releases the lock and the queue positions that a dead node held. */
   synchronized void forget(TestNode dead) {
     queue.removeIf(ticket -> ticket.node == dead);
     notifyAll();
   }
 
   /**
-   * Wakes the waiting threads after a node has died, so that the dead node's threads notice the death.
+   * Wakes the waiting threads after a node has died, so that the dead node's threads notice the
+   * death.
    */
-  synchronized void look() {
+  synchronized void wakeWaiters() {
     notifyAll();
   }
 

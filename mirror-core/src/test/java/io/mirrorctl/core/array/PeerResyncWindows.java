@@ -1,13 +1,16 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.block.SectorRange;
 import java.util.List;
 
-/** Exposes a {@link SuspendList}, the resync windows of other nodes, to tests in other packages. */
+/**
+ * Exposes a {@link SuspendedWriteRanges}, the resync windows of other nodes, to tests in other
+ * packages.
+ */
 public final class PeerResyncWindows {
-  private final SuspendList list = new SuspendList(true, Ticker.systemTicker());
+  private final SuspendedWriteRanges list = new SuspendedWriteRanges(true, Ticker.systemTicker());
 
   /** Sets the windows of a slot, like {@link ArrayControl#suspend}. */
   public void suspend(int slot, List<SectorRange> windows) {

@@ -4,7 +4,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
  * A simulated disk behind a server that can be restarted, and then loses unflushed writes or serves
  * another disk.
  */
-public final class RestartingDisk implements VolatileDevice {
+public final class RestartingDisk implements VolatileCacheDevice {
   private final String name;
   private SimDisk disk;
   private boolean lost;

@@ -15,7 +15,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Verifies that the position of a check survives a restart, and that resuming never hides a difference.
+ * Verifies that the position of a check survives a restart, and that resuming never hides a
+ * difference.
  */
 @ExtendWith(SuppressLogging.class)
 class ResumedCheckTest {

@@ -1,22 +1,22 @@
 package io.mirrorctl.core.array;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.assertWaits;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.awaitThat;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.end;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.end;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.SuppressLogging;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -38,7 +38,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests an array that several healthy nodes use. */
 @ExtendWith(SuppressLogging.class)
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedArrayTest {
   /**
    * Nodes that share an array write without finishing earlier atomic writes, so an old atomic write
@@ -96,14 +96,14 @@ class SharedArrayTest {
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       var device = cluster.join().array().device();
       assertThat(device.blockSizes().minimum()).isEqualTo(4096);
-      List<SharedRig.Work> requests =
+      List<ClusteredArrayRig.Work> requests =
           List.of(
               () -> device.write(512, ArrayRig.filled(1, 4096), WriteOption.NONE),
               () -> device.write(0, ArrayRig.filled(1, 512), WriteOption.NONE),
               () -> device.read(0, ByteBuffer.allocate(512)),
               () -> device.writeZeroes(4096, 512, WriteOption.NONE),
               () -> device.discard(512, 4096, WriteOption.NONE));
-      for (SharedRig.Work request : requests) {
+      for (ClusteredArrayRig.Work request : requests) {
         assertThatThrownBy(request::run)
             .isInstanceOfSatisfying(
                 DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.INVALID));
@@ -221,7 +221,7 @@ class SharedArrayTest {
       if (operation.kind() == SimOperation.Kind.WRITE && operation.length() == CHUNK) {
         if (first.getAndSet(false)) {
           try {
-            together.await(GiveUp.SECONDS, TimeUnit.SECONDS);
+            together.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
           } catch (Exception e) {
             throw new AssertionError(e);
           }
@@ -242,7 +242,8 @@ class SharedArrayTest {
       TestNode one = cluster.join();
       TestNode two = cluster.joinIdle();
       one.fail(1);
-      SharedRig.Stop stop = new SharedRig.Stop(disks.get(0), two.disk(0), 7L * CHUNK, CHUNK);
+      ClusteredArrayRig.Stop stop =
+          new ClusteredArrayRig.Stop(disks.get(0), two.disk(0), 7L * CHUNK, CHUNK);
       var write = start(() -> two.write(7L * CHUNK, 7, CHUNK));
       stop.awaitReached();
       var reAdd = start(() -> one.reAdd(1));
@@ -268,7 +269,7 @@ class SharedArrayTest {
       two.write(4L * CHUNK, 2, CHUNK);
       for (int slot = 0; slot < InProcessTestCluster.SLOTS; slot++) {
         var area =
-            SlotStorage.area(
+            BitmapSlotStorage.area(
                 cluster.superblock(1),
                 ArrayInternals.of(one.array()).bitmap().geometry(),
                 ArrayInternals.of(one.array()).bitmap().header().slots());
@@ -356,7 +357,7 @@ class SharedArrayTest {
       assertThat(two.array().status().dirtyChunks()).isZero();
       var geometry = ArrayInternals.of(one.array()).bitmap().geometry();
       var area =
-          SlotStorage.area(
+          BitmapSlotStorage.area(
               cluster.superblock(0),
               geometry,
               ArrayInternals.of(one.array()).bitmap().header().slots());

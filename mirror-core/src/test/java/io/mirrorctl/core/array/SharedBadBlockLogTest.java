@@ -1,25 +1,25 @@
 package io.mirrorctl.core.array;
 
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.PIECE;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.at;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.logged;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.spoil;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.withLogs;
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.filled;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -30,7 +30,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /** Tests what is and is not written to the bad-block logs of members. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedBadBlockLogTest {
   @Test
   void aDiskThatWasAwayStillHasWhatWasBadOnTheOtherUnlessItsChunkWasWritten() throws Exception {
@@ -54,7 +54,7 @@ class SharedBadBlockLogTest {
       assertThat(logged(disks.get(1))).isEqualTo(at(disks.get(1), 0, PIECE));
       one.sync()
           .scrub(new Scrubbing.Correction.FromDisk("disk1"))
-          .get(GiveUp.SECONDS, TimeUnit.SECONDS);
+          .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(two.read(0, PIECE)).isEqualTo(ArrayRig.bytes(1, PIECE));
     }
   }
@@ -105,7 +105,8 @@ class SharedBadBlockLogTest {
   }
 
   private static void log(SimDisk disk, BadBlockLog bad) throws IOException {
-    Superblock own = ArrayRig.superblock(disk).toBuilder().with(Feature.BAD_BLOCKS).build();
+    Superblock own =
+        ArrayRig.superblock(disk).toBuilder().with(SuperblockFeature.BAD_BLOCKS).build();
     long place = (own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES;
     disk.corrupt(place, bad.encode(own.bblogShift(), own.bblogSize()).array());
     byte[] superblock = new byte[4096];
@@ -256,7 +257,7 @@ class SharedBadBlockLogTest {
 
   @Test
   void withoutALogTheDiskIsFailedAsByLinux() throws Exception {
-    List<SimDisk> disks = SharedRig.clustered(2);
+    List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     spoil(disks.get(0), 0, PIECE);
     try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();

@@ -1,22 +1,22 @@
 package io.mirrorctl.core.array;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -34,7 +34,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /**
  * Tests sectors that a member of a clustered array cannot write, which all nodes must know about.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedBadBlocksTest {
   static final int PIECE = 4096;
 
@@ -73,7 +73,7 @@ class SharedBadBlocksTest {
         assertThat(two.read(offset, CHUNK)).isEqualTo(filled(2));
         assertThat(two.state(0)).isInstanceOf(MemberState.InSync.class);
         assertThat(logged(bad)).isEqualTo(at(bad, offset + 2 * PIECE, PIECE));
-        assertThat(ArrayRig.superblock(bad).has(Feature.BAD_BLOCKS)).isTrue();
+        assertThat(ArrayRig.superblock(bad).has(SuperblockFeature.BAD_BLOCKS)).isTrue();
         two.write(offset, 3, CHUNK);
         assertThat(one.read(offset, CHUNK)).isEqualTo(filled(3));
         assertThat(cluster.join().read(offset, CHUNK)).isEqualTo(filled(3));
@@ -110,9 +110,9 @@ class SharedBadBlocksTest {
         TestNode three = cluster.join();
         one.write(offset, 1, PIECE);
         spoil(bad, offset, PIECE);
-        SharedRig.dieAt(cluster, one, step);
+        ClusteredArrayRig.dieAt(cluster, one, step);
         CompletableFuture<Void> write = start(() -> one.write(offset, 2, PIECE));
-        SharedRig.end(write);
+        ClusteredArrayRig.end(write);
         assertThat(one.isDead()).isTrue();
         cluster.steps((_, _) -> {});
         cluster.bury(one);
@@ -148,8 +148,8 @@ class SharedBadBlocksTest {
       one.array().device().flush();
       one.array().clearIdleBits();
       spoil(disks.get(operations / 4 % 2), offset, PIECE);
-      SharedRig.dieAtOperation(one, operations);
-      SharedRig.end(start(() -> one.write(offset, 2, CHUNK)));
+      ClusteredArrayRig.dieAtOperation(one, operations);
+      ClusteredArrayRig.end(start(() -> one.write(offset, 2, CHUNK)));
       one.disk(0).hook(_ -> {});
       one.disk(1).hook(_ -> {});
       died = one.isDead();
@@ -200,7 +200,7 @@ class SharedBadBlocksTest {
       repair(one);
       for (SimDisk disk : disks) {
         assertThat(logged(disk)).isEqualTo(BadBlockLog.EMPTY);
-        assertThat(ArrayRig.superblock(disk).has(Feature.BAD_BLOCKS)).isFalse();
+        assertThat(ArrayRig.superblock(disk).has(SuperblockFeature.BAD_BLOCKS)).isFalse();
       }
       awaitInSync(one);
       assertEqual(disks);
@@ -215,7 +215,7 @@ class SharedBadBlocksTest {
     assertThat(
             node.sync()
                 .scrub(new Scrubbing.Correction.FromReader())
-                .get(GiveUp.SECONDS, TimeUnit.SECONDS)
+                .get(TestTimeout.SECONDS, TimeUnit.SECONDS)
                 .complete())
         .isTrue();
   }
@@ -321,7 +321,7 @@ class SharedBadBlocksTest {
       assertThat(two.read(PIECE, PIECE)).isEqualTo(ArrayRig.bytes(3, PIECE));
       two.sync()
           .scrub(new Scrubbing.Correction.FromDisk("fresh"))
-          .get(GiveUp.SECONDS, TimeUnit.SECONDS);
+          .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(logged(fresh)).isEqualTo(BadBlockLog.EMPTY);
       two.write(0, 4, PIECE);
       assertThat(one.read(0, PIECE)).isEqualTo(ArrayRig.bytes(4, PIECE));
@@ -344,7 +344,7 @@ class SharedBadBlocksTest {
               SectorRange.ofLength(ArrayRig.dataStart(disks.get(0)) / 512 + 8, 8),
               IoFailure.MEDIUM));
       one.add(sick);
-      SharedRig.awaitThat(
+      ClusteredArrayRig.awaitThat(
           "it is failed", () -> two.state(sick.name()) instanceof MemberState.Faulty);
       two.array().members().remove(sick.name());
       SimDisk fresh = cluster.bring(new SimDisk("fresh", ArrayRig.DISK_BYTES));
@@ -373,7 +373,7 @@ class SharedBadBlocksTest {
         if (sender == one && at.equals("held itself") && writes.isEmpty()) {
           two.disk(0).breaks(IoFailure.GONE);
           writes.add(start(() -> two.write(5L * CHUNK, 2, PIECE)));
-          SharedRig.awaitThat("it is lost there", () -> isLost(two, disks.get(0)));
+          ClusteredArrayRig.awaitThat("it is lost there", () -> isLost(two, disks.get(0)));
         }
       });
       one.write(0, 1, CHUNK);
@@ -434,7 +434,7 @@ class SharedBadBlocksTest {
       other.corrupt(ArrayRig.dataStart(other) + 2 * PIECE, ArrayRig.bytes(9, PIECE));
       one.sync()
           .scrub(new Scrubbing.Correction.FromDisk("disk0"))
-          .get(GiveUp.SECONDS, TimeUnit.SECONDS);
+          .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(other.peek(ArrayRig.dataStart(other) + 2 * PIECE, PIECE))
           .isEqualTo(ArrayRig.bytes(1, PIECE));
       assertThat(one.read(0, CHUNK)).isEqualTo(filled(1));

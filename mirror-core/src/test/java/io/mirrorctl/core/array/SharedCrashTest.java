@@ -1,23 +1,23 @@
 package io.mirrorctl.core.array;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.assertWaits;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.awaitThat;
-import static io.mirrorctl.core.array.SharedRig.begin;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.copyAll;
-import static io.mirrorctl.core.array.SharedRig.dieAtOperation;
-import static io.mirrorctl.core.array.SharedRig.end;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
+import static io.mirrorctl.core.array.ClusteredArrayRig.begin;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.copyAll;
+import static io.mirrorctl.core.array.ClusteredArrayRig.dieAtOperation;
+import static io.mirrorctl.core.array.ClusteredArrayRig.end;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -36,12 +36,12 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests an array that several nodes use, some of which die. */
 @ExtendWith(SuppressLogging.class)
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedCrashTest {
   /** Kills the node when its write has reached all disks except the given disk. */
   private static void dieInMidWrite(
       TestNode node, List<SimDisk> disks, int without, long offset, int fill) throws Exception {
-    var stop = new SharedRig.Stop(disks.get(without), node.disk(without), offset, CHUNK);
+    var stop = new ClusteredArrayRig.Stop(disks.get(without), node.disk(without), offset, CHUNK);
     CompletableFuture<Void> write = start(() -> node.write(offset, fill, CHUNK));
     stop.awaitReached();
     for (int disk = 0; disk < disks.size(); disk++) {

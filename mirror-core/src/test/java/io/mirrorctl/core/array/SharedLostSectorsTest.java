@@ -1,15 +1,15 @@
 package io.mirrorctl.core.array;
 
 import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.at;
 import static io.mirrorctl.core.array.SharedBadBlocksTest.logged;
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -29,7 +29,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * Tests a clustered array whose last good disk has unreadable sectors while another disk is rebuilt
  * from it.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedLostSectorsTest {
   private static final int SECTOR = 512;
   private static final int MIB = 1 << 20;
@@ -72,7 +72,7 @@ class SharedLostSectorsTest {
   }
 
   private void rescue() throws Exception {
-    degrade(SharedRig.clustered(2));
+    degrade(ClusteredArrayRig.clustered(2));
     fill(fresh);
   }
 
@@ -102,7 +102,7 @@ class SharedLostSectorsTest {
   @ValueSource(booleans = {false, true})
   void allThatCanBeReadIsCopiedAndAllNodesKnowTheRestAlsoAfterARestart(boolean madeWithLogs)
       throws Exception {
-    degrade(madeWithLogs ? SharedBadBlocksTest.withLogs(2) : SharedRig.clustered(2));
+    degrade(madeWithLogs ? SharedBadBlocksTest.withLogs(2) : ClusteredArrayRig.clustered(2));
     fill(fresh);
     assertThat(one.state(sick.name())).isInstanceOf(MemberState.InSync.class);
     assertThat(one.state(fresh.name())).isInstanceOf(MemberState.InSync.class);
@@ -149,7 +149,7 @@ class SharedLostSectorsTest {
     one.write(0, 8, CHUNK);
     two.write(SECOND, 8, CHUNK);
     assertThat(ArrayRig.superblock(fresh).bblogSize()).isZero();
-    SharedRig.assertEqual(List.of(sick, fresh));
+    ClusteredArrayRig.assertEqual(List.of(sick, fresh));
     SharedBadBlocksTest.spoil(fresh, 0, SECTOR);
     one.write(0, 9, CHUNK);
     assertThat(two.state(fresh.name())).isInstanceOf(MemberState.Faulty.class);
@@ -198,9 +198,11 @@ class SharedLostSectorsTest {
   void aCheckGoesOnAndARepairBringsBackWhatCanBeReadAgain() throws Exception {
     rescue();
     var report = two.sync().scrub(new Scrubbing.Correction.Off());
-    assertThat(report.get(GiveUp.SECONDS, TimeUnit.SECONDS).mismatches()).isEmpty();
+    assertThat(report.get(TestTimeout.SECONDS, TimeUnit.SECONDS).mismatches()).isEmpty();
     sick.heal();
-    two.sync().scrub(new Scrubbing.Correction.FromReader()).get(GiveUp.SECONDS, TimeUnit.SECONDS);
+    two.sync()
+        .scrub(new Scrubbing.Correction.FromReader())
+        .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThat(ArrayRig.superblock(fresh).bblogSize()).isZero();
     one.fail(0);
     assertHasAllBut(one);
@@ -222,12 +224,12 @@ class SharedLostSectorsTest {
   @ParameterizedTest
   @ValueSource(strings = {"held itself", "held 1", "committed", "settled 1", "resumed 1"})
   void anotherNodeGoesOnIfTheCopyingOneDiesWhileItLogs(String step) throws Exception {
-    degrade(SharedRig.clustered(2));
+    degrade(ClusteredArrayRig.clustered(2));
     two.sync().close();
     one.add(fresh);
-    SharedRig.dieAt(cluster, one, step);
+    ClusteredArrayRig.dieAt(cluster, one, step);
     one.startSync();
-    SharedRig.awaitThat("it dies", one::isDead);
+    ClusteredArrayRig.awaitThat("it dies", one::isDead);
     cluster.steps((_, _) -> {});
     cluster.bury(one);
     two.startSync();
@@ -255,7 +257,7 @@ class SharedLostSectorsTest {
               one.die("killed at an operation");
             }
           });
-      SharedRig.end(start(() -> one.write(FIRST, 7, SECTOR)));
+      ClusteredArrayRig.end(start(() -> one.write(FIRST, 7, SECTOR)));
       died = one.isDead();
       assertThat(died || operations > 3).as("the write has several steps").isTrue();
       one.die("no power");

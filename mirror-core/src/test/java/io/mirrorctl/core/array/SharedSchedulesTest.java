@@ -1,14 +1,14 @@
 package io.mirrorctl.core.array;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertWaits;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /** Tests specific interleavings of nodes at the moments at which their order matters. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSchedulesTest {
 
   /**
@@ -35,24 +35,25 @@ class SharedSchedulesTest {
         TestNode reader = cluster.joinIdle();
         writer.write(offset, 1, CHUNK);
         int source = readerOf(disks, reader, offset);
-        List<SharedRig.Stop> stops = new ArrayList<>();
+        List<ClusteredArrayRig.Stop> stops = new ArrayList<>();
         for (int disk = 0; disk < disks.size(); disk++) {
           if (disk != source) {
-            stops.add(new SharedRig.Stop(disks.get(disk), writer.disk(disk), offset, CHUNK));
+            stops.add(
+                new ClusteredArrayRig.Stop(disks.get(disk), writer.disk(disk), offset, CHUNK));
           }
         }
         var write = start(() -> writer.write(offset, 2, CHUNK));
-        for (SharedRig.Stop stop : stops) {
+        for (ClusteredArrayRig.Stop stop : stops) {
           stop.awaitReached();
         }
-        SharedRig.awaitThat("the source has it", () -> isNew(reader, offset));
+        ClusteredArrayRig.awaitThat("the source has it", () -> isNew(reader, offset));
 
         var failing = start(() -> reader.fail(source));
 
         try {
           assertWaits(failing);
         } finally {
-          stops.forEach(SharedRig.Stop::go);
+          stops.forEach(ClusteredArrayRig.Stop::go);
         }
         finish(write);
         finish(failing);

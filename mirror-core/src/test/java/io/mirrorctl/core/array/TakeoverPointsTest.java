@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.Lists;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.TakeoverRun.Operation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
@@ -53,7 +53,7 @@ class TakeoverPointsTest {
   }
 
   @Test
-  @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+  @Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void aNodeTakesOverWhateverTheOtherWasDoing() throws Exception {
     killEverywhere(1);
   }

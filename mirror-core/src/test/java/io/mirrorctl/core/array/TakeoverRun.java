@@ -45,7 +45,7 @@ final class TakeoverRun {
   private static final int COUNT = 2;
 
   private final List<SimDisk> disks = new ArrayList<>();
-  private final List<CutOffDisk> ways = new ArrayList<>();
+  private final List<DisconnectingDisk> ways = new ArrayList<>();
   private final SectorOracle oracle = new SectorOracle(CrashBench.SECTORS);
   private final DiskLog log = new DiskLog(oracle::promised);
   private final InProcessTestCluster cluster;
@@ -55,7 +55,7 @@ final class TakeoverRun {
   private int lastBegan;
 
   private TakeoverRun(
-      List<DiskImage> images, List<CutOffDisk.End> ends, UnaryOperator<BlockDevice> planted)
+      List<DiskImage> images, List<DisconnectingDisk.End> ends, UnaryOperator<BlockDevice> planted)
       throws Exception {
     for (int i = 0; i < images.size(); i++) {
       disks.add(images.get(i).disk("disk" + i, CrashBench.DISK_BYTES));
@@ -70,7 +70,8 @@ final class TakeoverRun {
               if (slot != 0) {
                 return planted.apply(logged);
               }
-              CutOffDisk way = new CutOffDisk(logged, ends.get(number), this::dieAtTheEnd);
+              DisconnectingDisk way =
+                  new DisconnectingDisk(logged, ends.get(number), this::dieAtTheEnd);
               ways.add(way);
               return way;
             });
@@ -83,7 +84,7 @@ final class TakeoverRun {
    * parallel.
    */
   private void dieAtTheEnd() {
-    if (ways.stream().allMatch(CutOffDisk::isAtEnd) && !dying.isDead()) {
+    if (ways.stream().allMatch(DisconnectingDisk::isAtEnd) && !dying.isDead()) {
       dying.die("killed at an operation");
     }
   }
@@ -98,12 +99,14 @@ final class TakeoverRun {
       throws Exception {
     TakeoverRun whole =
         new TakeoverRun(
-            images, List.of(CutOffDisk.End.NEVER, CutOffDisk.End.NEVER), UnaryOperator.identity());
+            images,
+            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            UnaryOperator.identity());
     if (!whole.perform(operations)) {
       return 0;
     }
-    List<List<CutOffDisk.End>> deaths = whole.deaths();
-    for (List<CutOffDisk.End> ends : deaths) {
+    List<List<DisconnectingDisk.End>> deaths = whole.deaths();
+    for (List<DisconnectingDisk.End> ends : deaths) {
       try {
         TakeoverRun run = new TakeoverRun(images, ends, planted);
         run.perform(operations);
@@ -117,7 +120,7 @@ final class TakeoverRun {
   }
 
   /** Returns the points at which the node may have died since its last operation began. */
-  private List<List<CutOffDisk.End>> deaths() {
+  private List<List<DisconnectingDisk.End>> deaths() {
     int[] done = new int[disks.size()];
     Map<Integer, List<DiskLog.Entry>> steps = new TreeMap<>();
     for (DiskLog.Entry entry : log.entries()) {
@@ -130,22 +133,22 @@ final class TakeoverRun {
         steps.computeIfAbsent(entry.step(), _ -> new ArrayList<>()).add(entry);
       }
     }
-    List<List<CutOffDisk.End>> deaths = new ArrayList<>();
+    List<List<DisconnectingDisk.End>> deaths = new ArrayList<>();
     for (List<DiskLog.Entry> step : steps.values()) {
-      List<List<CutOffDisk.End>> ends = new ArrayList<>();
+      List<List<DisconnectingDisk.End>> ends = new ArrayList<>();
       for (int disk = 0; disk < done.length; disk++) {
         ends.add(new ArrayList<>());
         for (DiskLog.Entry entry : step) {
           if (entry.disk() == disk) {
-            ends.get(disk).add(new CutOffDisk.End(done[disk], -1));
+            ends.get(disk).add(new DisconnectingDisk.End(done[disk], -1));
             if (entry.contents().size() == COUNT) {
-              ends.get(disk).add(new CutOffDisk.End(done[disk], 0));
-              ends.get(disk).add(new CutOffDisk.End(done[disk], 1));
+              ends.get(disk).add(new DisconnectingDisk.End(done[disk], 0));
+              ends.get(disk).add(new DisconnectingDisk.End(done[disk], 1));
             }
             done[disk]++;
           }
         }
-        ends.get(disk).add(new CutOffDisk.End(done[disk], -1));
+        ends.get(disk).add(new DisconnectingDisk.End(done[disk], -1));
       }
       deaths.addAll(Lists.cartesianProduct(ends));
     }
@@ -228,8 +231,8 @@ final class TakeoverRun {
     CrashBench.copyAll(other.array());
     assertThat(CrashBench.read(other.array())).as("what is read after the resync").isEqualTo(data);
     assertThat(other.array().status().degraded()).as("degraded").isFalse();
-    SharedRig.assertEqual(disks);
-    SharedRig.assertClean(cluster, disks);
+    ClusteredArrayRig.assertEqual(disks);
+    ClusteredArrayRig.assertClean(cluster, disks);
     cluster.leave(other);
     for (SimDisk disk : disks) {
       assertThat(ArrayRig.superblock(disk).isClean()).as("%s is clean", disk).isTrue();
@@ -245,7 +248,9 @@ final class TakeoverRun {
       throws Exception {
     TakeoverRun run =
         new TakeoverRun(
-            images, List.of(CutOffDisk.End.NEVER, CutOffDisk.End.NEVER), UnaryOperator.identity());
+            images,
+            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            UnaryOperator.identity());
     if (!run.perform(operations)) {
       return 0;
     }
@@ -266,7 +271,9 @@ final class TakeoverRun {
       throws Exception {
     TakeoverRun run =
         new TakeoverRun(
-            images, List.of(CutOffDisk.End.NEVER, CutOffDisk.End.NEVER), UnaryOperator.identity());
+            images,
+            List.of(DisconnectingDisk.End.NEVER, DisconnectingDisk.End.NEVER),
+            UnaryOperator.identity());
     int begun = run.log.step();
     int[] promised = run.oracle.promised();
     run.write(run.dying, 0);

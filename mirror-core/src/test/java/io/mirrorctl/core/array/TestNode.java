@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -152,7 +152,7 @@ public final class TestNode implements ClusterPort {
    * Returns a device that randomly starts requests asynchronously, where the disks support that.
    */
   private BlockDevice device() {
-    return ways.nextBoolean() ? new StartingDevice(array.device()) : array.device();
+    return ways.nextBoolean() ? new AsyncIoDevice(array.device()) : array.device();
   }
 
   public void write(long offset, int fill, int length) throws IOException {

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
@@ -15,9 +15,9 @@ final class TraceCorruptingDevice extends ForwardingDevice {
   private static final long SLOTS_START = 8192;
   private static final long SLOTS_END = SLOTS_START + 2 * PAGE;
 
-  private final UnaryOperator<Trace> lie;
+  private final UnaryOperator<WriteTraceCounter> lie;
 
-  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<Trace> lie) {
+  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<WriteTraceCounter> lie) {
     super(disk);
     this.lie = lie;
   }
@@ -29,7 +29,7 @@ final class TraceCorruptingDevice extends ForwardingDevice {
       return;
     }
     ByteBuffer page = ByteBuffer.allocate(PAGE).put(from).flip();
-    Trace trace = Trace.ofPage(page);
+    WriteTraceCounter trace = WriteTraceCounter.ofPage(page);
     if (trace.isKnown()) {
       lie.apply(trace).encodeInto(page);
     }

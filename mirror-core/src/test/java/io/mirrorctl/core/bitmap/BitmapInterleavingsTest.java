@@ -8,10 +8,10 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.schedule.DeterministicScheduler;
 import io.mirrorctl.core.schedule.Patch;
 import io.mirrorctl.core.schedule.Program;
-import io.mirrorctl.core.schedule.Schedules;
-import io.mirrorctl.core.schedule.Threads;
+import io.mirrorctl.core.schedule.ScheduleExplorer;
 import java.time.InstantSource;
 import java.util.List;
 import java.util.OptionalLong;
@@ -48,7 +48,7 @@ class BitmapInterleavingsTest {
     }
 
     @Override
-    public void start(Threads threads) throws Exception {
+    public void start(DeterministicScheduler threads) throws Exception {
       WriteIntentBitmap bitmap = bitmap(2);
       write(bitmap, BOTH, 3);
       bitmap.sweep();
@@ -65,7 +65,7 @@ class BitmapInterleavingsTest {
         bitmap.startWrite(range);
       }
       assertThat(onDisk & bits).as("durable bits when a write begins").isEqualTo(bits);
-      Threads.point();
+      DeterministicScheduler.point();
       unflushed |= bits;
       assertThat(onDisk & bits).as("durable bits when a write ends").isEqualTo(bits);
       bitmap.endWrite(range, true);
@@ -73,7 +73,7 @@ class BitmapInterleavingsTest {
 
     @Override
     public void writePages(List<BitmapPage> pages) {
-      Threads.point();
+      DeterministicScheduler.point();
       int now = pages.getFirst().image().get(BitmapGeometry.HEADER_BYTES);
       assertThat(onDisk & ~now & unflushed).as("cleared bits of unflushed writes").isZero();
       onDisk = now;
@@ -96,7 +96,7 @@ class BitmapInterleavingsTest {
    */
   static final class ASequenceAndTheSweep extends WritersAndTheSweep {
     @Override
-    public void start(Threads threads) throws Exception {
+    public void start(DeterministicScheduler threads) throws Exception {
       WriteIntentBitmap bitmap = bitmap(5);
       write(bitmap, 0);
       write(bitmap, 1);
@@ -121,7 +121,7 @@ class BitmapInterleavingsTest {
     private int durableAtEnd = 3;
 
     @Override
-    public void start(Threads threads) throws Exception {
+    public void start(DeterministicScheduler threads) throws Exception {
       WriteIntentBitmap bitmap = bitmap(2);
       write(bitmap, FIRST, 1);
       bitmap.sweep();
@@ -144,7 +144,7 @@ class BitmapInterleavingsTest {
             public void marked(Batch next) {
               durableAtBeginning = onDisk;
               unflushed |= 3;
-              Threads.point();
+              DeterministicScheduler.point();
               durableAtEnd = onDisk;
               bitmap.endWrite(BOTH, true);
               ended++;
@@ -166,7 +166,7 @@ class BitmapInterleavingsTest {
 
   @Test
   void bitsAreDurableForAWriteThatNoThreadWaitsFor() {
-    assertThat(Schedules.of(AFirstWriteAndTheSweep.class).explore(1)).isGreaterThan(200);
+    assertThat(ScheduleExplorer.of(AFirstWriteAndTheSweep.class).explore(1)).isGreaterThan(200);
   }
 
   @Test
@@ -176,35 +176,35 @@ class BitmapInterleavingsTest {
             BitmapWaitQueue.class,
             "parked.add(new Parked(durable, write));",
             "ready.add(write::marked);");
-    assertThatThrownBy(() -> Schedules.of(AFirstWriteAndTheSweep.class, hasty).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(AFirstWriteAndTheSweep.class, hasty).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
   @Test
   void bitsAreDurableWhereTheyAreSetAhead() {
-    assertThat(Schedules.of(ASequenceAndTheSweep.class).explore(1)).isGreaterThan(1_000);
+    assertThat(ScheduleExplorer.of(ASequenceAndTheSweep.class).explore(1)).isGreaterThan(1_000);
   }
 
   @Test
   void aBitThatCountsBeforeItsPageIsWrittenIsFound() {
     var early =
         Patch.of(
-            SlotBits.class,
+            BitmapSlotBits.class,
             "makeStable(known, word, known[word] & bits[word]);",
             "makeStable(known, word, bits[word]);");
-    assertThatThrownBy(() -> Schedules.of(ASequenceAndTheSweep.class, early).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(ASequenceAndTheSweep.class, early).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
   @Test
   void theBitsOfAWriteAreDurableFromItsBeginningToItsEnd() {
-    assertThat(Schedules.of(WritersAndTheSweep.class).explore(1)).isGreaterThan(3_000);
+    assertThat(ScheduleExplorer.of(WritersAndTheSweep.class).explore(1)).isGreaterThan(3_000);
   }
 
   @Test
   @Tag("nightly")
   void bitsAreDurableWithMorePreemptions() {
-    assertThat(Schedules.of(WritersAndTheSweep.class).explore(2)).isGreaterThan(90_000);
+    assertThat(ScheduleExplorer.of(WritersAndTheSweep.class).explore(2)).isGreaterThan(90_000);
   }
 
   @Test
@@ -212,7 +212,7 @@ class BitmapInterleavingsTest {
     var hasty =
         Patch.of(
             ChunkWriteTracker.class, "counted && slot.bits().areStable(first, last)", "counted");
-    assertThatThrownBy(() -> Schedules.of(WritersAndTheSweep.class, hasty).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndTheSweep.class, hasty).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }
 
@@ -220,10 +220,10 @@ class BitmapInterleavingsTest {
   void aBitThatIsClearedWhileAWriterEntersIsFound() {
     var notAtomic =
         Patch.of(
-            CounterPage.class,
+            ChunkCounterPage.class,
             "    return change(index, 1, 0);",
             "    drop(index);\n    return true;");
-    assertThatThrownBy(() -> Schedules.of(WritersAndTheSweep.class, notAtomic).explore(1))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndTheSweep.class, notAtomic).explore(1))
         .hasStackTraceContaining("cleared bits of unflushed writes");
   }
 }

@@ -2,7 +2,7 @@ package io.mirrorctl.core.bitmap;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -29,7 +29,7 @@ class BitmapStressTest {
   private volatile boolean stopping;
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void noBitIsMissingUnderManyWritersSweepsCopiesAndFaults() throws Exception {
     stress(2_000);
   }

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.with;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -25,7 +25,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class GroupCommitTest {
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(31000 * 8L, 4096);
 
@@ -269,7 +269,7 @@ class GroupCommitTest {
   @Test
   void aFullCounterBlocksWritersUntilOneEnds() throws Exception {
     SectorRange range = SectorRange.ofLength(5 * 8, 8);
-    for (int i = 0; i < CounterPage.COUNT - 2; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT - 2; i++) {
       bitmap.startWrite(range);
     }
     Writer one = new Writer(new SectorRange(4 * 8, 6 * 8)).waits();
@@ -280,7 +280,7 @@ class GroupCommitTest {
     bitmap.endWrite(range, true);
     one.assertFinished();
     bitmap.endWrite(one.range, true);
-    for (int i = 0; i < CounterPage.COUNT - 3; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT - 3; i++) {
       bitmap.endWrite(range, true);
     }
     bitmap.flushClean();
@@ -290,7 +290,7 @@ class GroupCommitTest {
   @Test
   void aWriterInterruptedInTheQueueOfAFullCounterLeavesTheChunksBeforeUncounted() throws Exception {
     SectorRange range = SectorRange.ofLength(5 * 8, 8);
-    for (int i = 0; i < CounterPage.COUNT - 2; i++) {
+    for (int i = 0; i < ChunkCounterPage.COUNT - 2; i++) {
       bitmap.startWrite(range);
     }
     Writer writer = new Writer(new SectorRange(4 * 8, 7 * 8)).waits();

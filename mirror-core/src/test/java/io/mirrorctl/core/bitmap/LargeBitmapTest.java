@@ -2,7 +2,7 @@ package io.mirrorctl.core.bitmap;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /** Tests the bitmap of a 15 TiB array with 1 MiB chunks. */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class LargeBitmapTest {
   private static final long MIB = 1 << 20;
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(15 * MIB * MIB / 512, MIB);

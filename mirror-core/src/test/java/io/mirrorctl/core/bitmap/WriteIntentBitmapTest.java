@@ -3,13 +3,13 @@ package io.mirrorctl.core.bitmap;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
-import io.mirrorctl.core.format.SlotImage.ChunkRange;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.BitmapSlotImage.ChunkRange;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.OptionalLong;
@@ -80,7 +80,7 @@ class WriteIntentBitmapTest {
     write(5);
     bitmap.copyTo((page, image) -> {
       var tried = CompletableFuture.supplyAsync(() -> bitmap.tryStartWrite(chunk(5)));
-      assertThat(tried).succeedsWithin(GiveUp.AFTER).isEqualTo(true);
+      assertThat(tried).succeedsWithin(TestTimeout.AFTER).isEqualTo(true);
     });
     bitmap.endWrite(chunk(5), true);
     bitmap.endWrite(chunk(5), true);
@@ -89,7 +89,7 @@ class WriteIntentBitmapTest {
   @Test
   void aWriteIsNotTriedIfATraceHasToBeLeftBefore() throws IOException {
     write(5);
-    bitmap.follow(Trace.NONE, 1);
+    bitmap.follow(WriteTraceCounter.NONE, 1);
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
     write(5);
     assertThat(bitmap.tryStartWrite(chunk(5))).isTrue();
@@ -105,7 +105,7 @@ class WriteIntentBitmapTest {
    */
   @Test
   void eachSweepLeavesATraceWhileAWriteIsInFlight() throws IOException {
-    bitmap.follow(Trace.NONE, 1);
+    bitmap.follow(WriteTraceCounter.NONE, 1);
     bitmap.startWrite(chunk(5));
     bitmap.sweep();
     int before = disk.writes.get();

@@ -4,7 +4,7 @@ import static io.mirrorctl.core.block.FileDeviceContractTest.sparseFile;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -205,7 +205,7 @@ class AioEngineTest extends TransferContract {
       Batch patient = submissions().batchThatMayWait();
       assertThat(slow.device.start(patient, 0, filled(BLOCK, 7), write())).isTrue();
       assertThat(device().start(patient, 0, filled(BLOCK, 7), write())).isTrue();
-      assertThat(patient.submitAndDeliverSome(GiveUp.AFTER.toNanos())).isTrue();
+      assertThat(patient.submitAndDeliverSome(TestTimeout.AFTER.toNanos())).isTrue();
       awaitDone(1);
 
       var held = new LinkedBlockingQueue<Transfer.Outcome>();
@@ -233,7 +233,7 @@ class AioEngineTest extends TransferContract {
   private static void tellAll(Batch batch) {
     boolean more = true;
     while (more) {
-      more = batch.submitAndDeliverSome(GiveUp.AFTER.toNanos());
+      more = batch.submitAndDeliverSome(TestTimeout.AFTER.toNanos());
     }
   }
 
@@ -398,13 +398,13 @@ class AioEngineTest extends TransferContract {
   void deferredWorkRunsOnceAfterTheLastCompletion() throws Exception {
     var told = new ArrayList<String>();
     Runnable afterwards = () -> told.add("afterwards");
-    CompletionBurst.of(() -> {
-      CompletionBurst.afterwards(afterwards);
+    IoCompletionGroup.of(() -> {
+      IoCompletionGroup.afterwards(afterwards);
       told.add("first");
-      CompletionBurst.afterwards(afterwards);
+      IoCompletionGroup.afterwards(afterwards);
       told.add("second");
     });
-    CompletionBurst.afterwards(afterwards);
+    IoCompletionGroup.afterwards(afterwards);
     assertThat(told).containsExactly("first", "second", "afterwards", "afterwards");
   }
 

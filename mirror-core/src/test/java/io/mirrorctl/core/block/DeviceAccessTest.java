@@ -171,7 +171,7 @@ class DeviceAccessTest {
 
   @Test
   void aQemuThatWritesKeepsUsOut() throws Exception {
-    HostNeeds.requirePrograms("qemu-io");
+    HostPrerequisites.requirePrograms("qemu-io");
     Process qemu =
         new ProcessBuilder("qemu-io", "-f", "raw", file.toString())
             .redirectErrorStream(true)
@@ -248,7 +248,7 @@ class DeviceAccessTest {
     try (var loop = LoopDevice.over(file, 512)) {
       FileDevice closing = FileDevice.open(loop.path(), EXCLUSIVE);
       int fd =
-          OpenFile.openExclusively(
+          OpenDeviceFile.openExclusively(
               loop.path(), FileStatus.of(loop.path()), Libc.O_RDONLY, () -> close(closing));
       assertThat(fd).isPositive();
       Libc.close(fd);

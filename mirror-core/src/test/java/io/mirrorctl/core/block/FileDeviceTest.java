@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
@@ -31,7 +31,7 @@ class FileDeviceTest {
   // What can be opened
 
   @Test
-  @Timeout(GiveUp.SECONDS) // Opening a FIFO would wait for a writer.
+  @Timeout(TestTimeout.SECONDS) // Opening a FIFO would wait for a writer.
   void onlyFilesAndBlockDevicesAreOpened() throws Exception {
     Path fifo = directory.resolve("fifo");
     HostCommands.run("mkfifo", fifo.toString());
@@ -380,7 +380,7 @@ class FileDeviceTest {
         f.setLength(4096 + 100);
       }
       assertThatThrownBy(() -> read(device, 0, 16384))
-          .hasMessageContaining("was it truncated?")
+          .hasMessageContaining("may have been truncated")
           .hasMessageContaining("4196");
       refused(IoFailure.GONE, () -> read(device, 0, 4096));
       refused(IoFailure.GONE, () -> device.write(MIB - 512, ByteBuffer.allocate(512)));

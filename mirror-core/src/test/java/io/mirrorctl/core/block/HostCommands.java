@@ -29,7 +29,7 @@ public final class HostCommands {
     try {
       process = new ProcessBuilder(command).redirectErrorStream(true).start();
     } catch (IOException e) {
-      throw HostNeeds.unmet(e.getMessage());
+      throw HostPrerequisites.unmet(e.getMessage());
     }
     String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
     try {

@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -17,7 +17,7 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class LeasedDeviceTest {
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
   private final TestLease lease = new TestLease();
@@ -114,7 +114,7 @@ class LeasedDeviceTest {
 
   private static void assertClosed(CompletableFuture<Void> request) {
     assertThat(request)
-        .failsWithin(GiveUp.AFTER)
+        .failsWithin(TestTimeout.AFTER)
         .withThrowableOfType(ExecutionException.class)
         .havingCause()
         .isInstanceOfSatisfying(
@@ -149,7 +149,7 @@ class LeasedDeviceTest {
       assertThat(held).isNotDone();
       assertThat(disk.log()).isEmpty();
       lease.state(TestLease.State.VALID);
-      assertThat(held).succeedsWithin(GiveUp.AFTER);
+      assertThat(held).succeedsWithin(TestTimeout.AFTER);
       assertThat(disk.log()).hasSize(1);
     }
   }
@@ -170,7 +170,7 @@ class LeasedDeviceTest {
         }
       });
       var inFlight = start(request);
-      assertThat(begun.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(begun.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       lease.state(TestLease.State.OVER);
       go.countDown();
       assertClosed(inFlight);
@@ -194,14 +194,14 @@ class LeasedDeviceTest {
       }
     });
     var read = start(d -> d.read(0, ByteBuffer.allocate(512)));
-    assertThat(begun.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(begun.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
     lease.state(TestLease.State.LAPSED);
     go.countDown();
     lease.awaitWaiting();
     Thread.sleep(10);
     assertThat(read).isNotDone();
     lease.state(TestLease.State.VALID);
-    assertThat(read).succeedsWithin(GiveUp.AFTER);
+    assertThat(read).succeedsWithin(TestTimeout.AFTER);
   }
 
   @Test

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.block;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -23,7 +23,7 @@ public record LoopDevice(Path path) implements Closeable {
   }
 
   private static LoopDevice attach(String... arguments) throws IOException {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     String[] command = new String[arguments.length + 3];
     System.arraycopy(new String[] {"losetup", "--find", "--show"}, 0, command, 0, 3);
     System.arraycopy(arguments, 0, command, 3, arguments.length);
@@ -55,7 +55,7 @@ public record LoopDevice(Path path) implements Closeable {
     String file = attachedFile();
     HostCommands.run("losetup", "--detach", path.toString());
     Awaitility.await("nobody holds " + path)
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> !attachedFile().equals(file));
   }
 

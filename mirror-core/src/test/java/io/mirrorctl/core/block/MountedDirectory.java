@@ -1,6 +1,6 @@
 package io.mirrorctl.core.block;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -14,7 +14,7 @@ record MountedDirectory(Path path, LoopDevice below) implements Closeable {
    * feature.
    */
   static MountedDirectory ramfs(Path directory) throws Exception {
-    HostNeeds.requireRoot();
+    HostPrerequisites.requireRoot();
     HostCommands.run("mount", "-t", "ramfs", "none", directory.toString());
     return new MountedDirectory(directory, null);
   }
@@ -34,7 +34,9 @@ record MountedDirectory(Path path, LoopDevice below) implements Closeable {
   @Override
   public void close() throws IOException {
     try {
-      Awaitility.await("nothing is open in " + path).atMost(GiveUp.AFTER).until(this::unmounted);
+      Awaitility.await("nothing is open in " + path)
+          .atMost(TestTimeout.AFTER)
+          .until(this::unmounted);
     } finally {
       if (below != null) {
         below.close();

@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -41,7 +41,7 @@ final class QemuFuseExport implements Closeable {
 
   /** Serves the raw image at {@code mountPoint}, a file that this method creates. */
   static QemuFuseExport of(Path image, Path mountPoint, Fault... faults) throws IOException {
-    HostNeeds.requirePrograms("qemu-storage-daemon", "fusermount3");
+    HostPrerequisites.requirePrograms("qemu-storage-daemon", "fusermount3");
     StringBuilder debug = new StringBuilder("driver=blkdebug,node-name=debug,image=file");
     for (int i = 0; i < faults.length; i++) {
       Fault fault = faults[i];
@@ -62,7 +62,7 @@ final class QemuFuseExport implements Closeable {
     command.add("fuse,id=export,node-name=debug,writable=on,mountpoint=" + mountPoint);
     Process server = new ProcessBuilder(command).inheritIO().start();
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> Files.size(mountPoint) == Files.size(image) || !server.isAlive());
     if (!server.isAlive()) {
       throw new IOException("qemu-storage-daemon ended with code " + server.exitValue());

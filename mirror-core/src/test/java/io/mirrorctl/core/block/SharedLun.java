@@ -295,17 +295,18 @@ public final class SharedLun {
         argument.set(JAVA_SHORT, 68, (short) outage.passthrough);
         return 0;
       }
-      return request == NvmeKeys.IO_COMMAND ? outage.passthrough : outage.result;
+      return request == NvmeReservationKeys.IO_COMMAND ? outage.passthrough : outage.result;
     }
 
     private int execute(long request, MemorySegment argument) {
       if (!nvme) {
         return request == ScsiQuery.SG_IO ? reserveIn(argument) : reserveOut(request, argument);
       }
-      if (request == NvmeKeys.ID) {
+      if (request == NvmeReservationKeys.ID) {
         return 1;
       }
-      if (request == NvmeKeys.IO_COMMAND || request == NvmeKeys.ADMIN_COMMAND) {
+      if (request == NvmeReservationKeys.IO_COMMAND
+          || request == NvmeReservationKeys.ADMIN_COMMAND) {
         return passthrough(argument);
       }
       int result = reserveOut(request, argument);

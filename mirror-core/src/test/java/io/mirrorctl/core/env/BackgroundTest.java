@@ -48,7 +48,7 @@ class BackgroundTest {
   @Test
   void aPeriodicTaskRunsAgainAfterItsFailureIsLogged() {
     var runs = new AtomicInteger();
-    try (var timer = new ReportingTimer(Thread.ofPlatform().factory())) {
+    try (var timer = new FailureReportingTimer(Thread.ofPlatform().factory())) {
       Runnable failsOnce =
           () -> {
             if (runs.incrementAndGet() == 1) {

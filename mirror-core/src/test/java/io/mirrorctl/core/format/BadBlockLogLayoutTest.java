@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.CsvFileSource;
 class BadBlockLogLayoutTest {
   private static Superblock member(long dataOffset, int bblogOffset) {
     return Superblock.builder()
-        .with(Feature.CLUSTERED)
+        .with(SuperblockFeature.CLUSTERED)
         .superOffset(Superblock.SUPER_OFFSET)
         .dataOffset(dataOffset)
         .bblogOffset(bblogOffset)
@@ -74,10 +74,10 @@ class BadBlockLogLayoutTest {
       for (int each : new int[] {offset, BadBlockLogLayout.other(offset)}) {
         Superblock member = member(layout.dataOffset(), each);
         assertThat(BadBlockLogLayout.isTemporary(member, layout.slots())).isTrue();
-        assertThat(ClaimArea.log(member).overlaps(bitmap.range())).isFalse();
-        assertThat(ClaimArea.of(member, bitmap)).isEqualTo(layout.claimArea());
+        assertThat(OwnershipClaimArea.log(member).overlaps(bitmap.range())).isFalse();
+        assertThat(OwnershipClaimArea.of(member, bitmap)).isEqualTo(layout.claimArea());
         List<SectorRange> used = List.of(bitmap.range(), layout.claimArea().orElseThrow().range());
-        assertThat(NoteArea.of(member, used)).isEqualTo(NoteArea.of(without, used));
+        assertThat(ArrayNoteArea.of(member, used)).isEqualTo(ArrayNoteArea.of(without, used));
       }
     }
   }

@@ -74,7 +74,7 @@ class FormatFuzzTest {
 
   /** Parses a claim of slot 1, once unchanged and once with a corrected checksum. */
   static void claim(byte[] input) {
-    ByteBuffer block = littleEndian(Arrays.copyOf(input, ClaimCodec.BYTES));
+    ByteBuffer block = littleEndian(Arrays.copyOf(input, OwnershipClaimCodec.BYTES));
     readClaim(block);
     var crc = new CRC32C();
     crc.update(block.putInt(BlockHeader.AT_CHECKSUM, 0).duplicate());
@@ -82,11 +82,11 @@ class FormatFuzzTest {
   }
 
   private static void readClaim(ByteBuffer block) {
-    ClaimReadResult read = ClaimCodec.decode(block, 1);
-    if (read instanceof ClaimReadResult.Valid(ClaimBlock claim)) {
+    OwnershipClaimReadResult read = OwnershipClaimCodec.decode(block, 1);
+    if (read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock claim)) {
       ByteBuffer written = ByteBuffer.allocate(PAGE);
-      ClaimCodec.encodeInto(written, claim);
-      assertThat(ClaimCodec.decode(written, 1)).isEqualTo(read);
+      OwnershipClaimCodec.encodeInto(written, claim);
+      assertThat(OwnershipClaimCodec.decode(written, 1)).isEqualTo(read);
     }
   }
 
@@ -103,16 +103,16 @@ class FormatFuzzTest {
   static void damageRecord(byte[] input) {
     var array = new UUID(1, 2);
     ByteBuffer block =
-        DamageArea.encode(array, DamageArea.Stored.NONE).order(ByteOrder.LITTLE_ENDIAN);
+        DamageRecordArea.encode(array, DamageRecordArea.Stored.NONE).order(ByteOrder.LITTLE_ENDIAN);
     block.put(40, input, 0, Math.min(input.length, PAGE - 40));
     int length =
         64
             + 16 * (block.getChar(56) + block.getChar(58) + block.getChar(60))
             + 24 * block.getChar(62);
     BlockHeader.seal(block, Math.min(PAGE, length));
-    DamageArea.decode(block, array)
+    DamageRecordArea.decode(block, array)
         .ifPresent(stored ->
-            assertThat(DamageArea.decode(DamageArea.encode(array, stored), array))
+            assertThat(DamageRecordArea.decode(DamageRecordArea.encode(array, stored), array))
                 .contains(stored));
   }
 

@@ -86,7 +86,7 @@ class KernelImageTest {
     JsonNode slots = member.facts().get("bitmaps");
     assertThat(metadata.bitmapHeaders()).hasSize(slots.size());
     for (int i = 0; i < slots.size(); i++) {
-      SlotImage image = metadata.readSlot(device, i);
+      BitmapSlotImage image = metadata.readSlot(device, i);
       BitmapHeader h = image.header();
       var found = new TreeMap<String, Object>();
       found.put("slot", i);

@@ -182,7 +182,7 @@ class MemberLayoutTest {
               .bblogOffset(layout.bblogOffset())
               .bblogSize(layout.bblogSize());
       if (kind != BitmapKind.NONE) {
-        s.with(Feature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
+        s.with(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);
         BitmapArea area = layout.bitmapArea().orElseThrow();
         assertThat(area.range().end()).isLessThanOrEqualTo(layout.dataOffset());
         long space = (layout.dataOffset() - 8) * 512 - 4096;
@@ -191,7 +191,7 @@ class MemberLayoutTest {
             .isGreaterThanOrEqualTo(area.range().end());
       }
       if (kind != BitmapKind.CLUSTERED) {
-        s.with(Feature.BAD_BLOCKS);
+        s.with(SuperblockFeature.BAD_BLOCKS);
       }
       assertThat(SuperblockCodec.decode(SuperblockCodec.encode(s.build()), 8, deviceSectors))
           .isEqualTo(new SuperblockReadResult.Valid(s.build()));

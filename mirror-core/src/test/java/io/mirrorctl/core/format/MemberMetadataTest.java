@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.Samples.Head;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -125,7 +125,7 @@ class MemberMetadataTest {
     var coarse = MemberMetadata.read(device);
     assertThat(coarse).isEqualTo(fine);
     assertThat(coarse.readSlot(device, 0).dirtyChunks()).isZero();
-    assertThat(ForeignData.find(device)).isPresent();
+    assertThat(ExistingDataDetector.find(device)).isPresent();
   }
 
   @Test
@@ -259,7 +259,10 @@ class MemberMetadataTest {
         BitmapHeaderCodec.encode(Samples.internalHeader().toBuilder().chunksize(128).build())
             .putInt(BitmapHeaderCodec.AT_VERSION, 6);
     Superblock.Builder logged =
-        Samples.internal().toBuilder().with(Feature.BAD_BLOCKS).bblogSize(8).bblogOffset(16);
+        Samples.internal().toBuilder()
+            .with(SuperblockFeature.BAD_BLOCKS)
+            .bblogSize(8)
+            .bblogOffset(16);
     ByteBuffer log = BadBlockLog.EMPTY.encode(0, 8);
     MemberMetadata small =
         read(
@@ -377,10 +380,10 @@ class MemberMetadataTest {
             .fill(12288 + 256 + 61, 1, 0xFF)
             .device();
     MemberMetadata metadata = MemberMetadata.read(device);
-    SlotImage full = metadata.readSlot(device, 0);
+    BitmapSlotImage full = metadata.readSlot(device, 0);
     assertThat(full.dirtyChunks()).isEqualTo(496);
-    assertThat(full.dirtyRanges()).containsExactly(new SlotImage.ChunkRange(0, 495));
-    SlotImage some = metadata.readSlot(device, 1);
+    assertThat(full.dirtyRanges()).containsExactly(new BitmapSlotImage.ChunkRange(0, 495));
+    BitmapSlotImage some = metadata.readSlot(device, 1);
     assertThat(some.header()).isEqualTo(Samples.clusteredHeader(3));
     assertThat(some).hasToString("26 of 496 chunks dirty");
     assertThat(some).hasSameHashCodeAs(metadata.readSlot(device, 1));
@@ -391,10 +394,10 @@ class MemberMetadataTest {
     assertThat(some.dirtyChunks()).isEqualTo(26);
     assertThat(some.dirtyRanges())
         .containsExactly(
-            new SlotImage.ChunkRange(8, 8),
-            new SlotImage.ChunkRange(15, 15),
-            new SlotImage.ChunkRange(24, 39),
-            new SlotImage.ChunkRange(488, 495));
+            new BitmapSlotImage.ChunkRange(8, 8),
+            new BitmapSlotImage.ChunkRange(15, 15),
+            new BitmapSlotImage.ChunkRange(24, 39),
+            new BitmapSlotImage.ChunkRange(488, 495));
     assertThat(some.isDirty(15)).isTrue();
     assertThat(some.isDirty(16)).isFalse();
     assertThat(some.bits().remaining()).isEqualTo(62);
@@ -408,11 +411,11 @@ class MemberMetadataTest {
     BitmapHeader header = Samples.internalHeader().toBuilder().chunksize(1 << 20).build();
     Superblock s = Samples.internal();
     var device = Samples.head().put(s, header).fill(8192 + 256, 3840, 0xFF).device();
-    SlotImage image = MemberMetadata.read(device).readSlot(device, 0);
+    BitmapSlotImage image = MemberMetadata.read(device).readSlot(device, 0);
     assertThat(image.geometry().chunks()).isEqualTo(31);
     assertThat(image.dirtyChunks()).isEqualTo(31);
     assertThat(image.bits().get(3)).isEqualTo((byte) 0x7F);
-    assertThat(image.dirtyRanges()).containsExactly(new SlotImage.ChunkRange(0, 30));
+    assertThat(image.dirtyRanges()).containsExactly(new BitmapSlotImage.ChunkRange(0, 30));
   }
 
   @Test
@@ -426,12 +429,12 @@ class MemberMetadataTest {
     Head head = new Head(1 << 22).put(s, header);
     head.fill(8448, 1, 1).fill(8448 + (1 << 20), 1, 2).fill(8448 + (1 << 21) - 1, 1, 0x80);
     var device = new MemoryImage(head.bytes(), (size + 8192) * 512, 4096);
-    SlotImage image = MemberMetadata.read(device).readSlot(device, 0);
+    BitmapSlotImage image = MemberMetadata.read(device).readSlot(device, 0);
     assertThat(image.dirtyRanges())
         .containsExactly(
-            new SlotImage.ChunkRange(0, 0),
-            new SlotImage.ChunkRange((1L << 23) + 1, (1L << 23) + 1),
-            new SlotImage.ChunkRange((1L << 24) - 1, (1L << 24) - 1));
+            new BitmapSlotImage.ChunkRange(0, 0),
+            new BitmapSlotImage.ChunkRange((1L << 23) + 1, (1L << 23) + 1),
+            new BitmapSlotImage.ChunkRange((1L << 24) - 1, (1L << 24) - 1));
   }
 
   @Test

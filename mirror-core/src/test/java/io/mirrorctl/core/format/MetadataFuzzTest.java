@@ -7,7 +7,7 @@ import com.sun.management.ThreadMXBean;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 import java.lang.management.BufferPoolMXBean;
 import java.lang.management.ManagementFactory;
@@ -60,7 +60,7 @@ class MetadataFuzzTest {
     Superblock plain = Samples.withBadBlockLog(Samples.plain());
     Superblock odd =
         Samples.clustered().toBuilder()
-            .with(Feature.RECOVERY_OFFSET)
+            .with(SuperblockFeature.RECOVERY_OFFSET)
             .recoveryOffset(4096)
             .devRoles(ImmutableIntArray.of(0, 1, 0xFFFF))
             .build();
@@ -162,7 +162,7 @@ class MetadataFuzzTest {
         assertThat(range.end()).isLessThanOrEqualTo(metadata.deviceSectors());
       }
     }
-    assertThat(ForeignData.find(device).orElse("something")).isNotEmpty();
+    assertThat(ExistingDataDetector.find(device).orElse("something")).isNotEmpty();
     if (examined++ % 16 == 0) { // This check copies 1 MiB.
       assertThat(DiskReuseDetector.find(device, metadata).orElse("somebody")).isNotEmpty();
     }
@@ -173,11 +173,11 @@ class MetadataFuzzTest {
   private static void readBits(MemberMetadata metadata, MemoryImage device, int slot)
       throws IOException {
     long before = THREADS.getCurrentThreadAllocatedBytes();
-    SlotImage image = metadata.readSlot(device, slot);
+    BitmapSlotImage image = metadata.readSlot(device, slot);
     long allocated = THREADS.getCurrentThreadAllocatedBytes() - before;
     assertThat(allocated).isLessThan(image.geometry().bitmapBytes() + (1 << 16));
     long dirty = 0;
-    for (SlotImage.ChunkRange range : image.dirtyRanges()) {
+    for (BitmapSlotImage.ChunkRange range : image.dirtyRanges()) {
       dirty += range.last() - range.first() + 1;
     }
     assertThat(dirty).isEqualTo(image.dirtyChunks());

@@ -35,15 +35,15 @@ public final class Samples {
   }
 
   public static Superblock internal() {
-    return plain().toBuilder().with(Feature.BITMAP_OFFSET).bitmapOffset(8).build();
+    return plain().toBuilder().with(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(8).build();
   }
 
   public static Superblock clustered() {
-    return internal().toBuilder().with(Feature.CLUSTERED).build();
+    return internal().toBuilder().with(SuperblockFeature.CLUSTERED).build();
   }
 
   public static Superblock withBadBlockLog(Superblock s) {
-    return s.toBuilder().with(Feature.BAD_BLOCKS).bblogOffset(16).bblogSize(8).build();
+    return s.toBuilder().with(SuperblockFeature.BAD_BLOCKS).bblogOffset(16).bblogSize(8).build();
   }
 
   /** Returns a header for 496 chunks of 64 KiB. */

@@ -336,7 +336,8 @@ class SuperblockCodecTest {
     assertThat(s.toBuilder().devflags(2).build().isWriteMostly()).isFalse();
     assertThat(s.isClean()).isTrue();
     assertThat(s.toBuilder().resyncOffset(63488).build().isClean()).isFalse();
-    assertThat(s.has(Feature.CLUSTERED)).isTrue();
-    assertThat(s.toBuilder().without(Feature.CLUSTERED).build().featureMap()).isEqualTo(1);
+    assertThat(s.has(SuperblockFeature.CLUSTERED)).isTrue();
+    assertThat(s.toBuilder().without(SuperblockFeature.CLUSTERED).build().featureMap())
+        .isEqualTo(1);
   }
 }

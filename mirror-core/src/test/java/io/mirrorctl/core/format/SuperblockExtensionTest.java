@@ -33,7 +33,9 @@ class SuperblockExtensionTest {
 
   @Test
   void leavesTheFieldToLinuxDuringAReshape() {
-    assertThat(SuperblockExtension.of(withField(0x4D430001).with(Feature.RESHAPE_ACTIVE).build()))
+    assertThat(
+            SuperblockExtension.of(
+                withField(0x4D430001).with(SuperblockFeature.RESHAPE_ACTIVE).build()))
         .isEmpty();
   }
 }

@@ -30,14 +30,16 @@ class SuperblockRulesTest {
         broken("level -4 is not RAID1", b -> b.level(-4)),
         broken("layout 2 is not that of RAID1", b -> b.layout(2)),
         broken("chunksize 12 is not a power of two", b -> b.chunksize(12)),
-        broken("a reshape is in progress", b -> b.with(Feature.RESHAPE_ACTIVE)),
-        broken("a reshape is in progress", b -> b.with(Feature.RESHAPE_BACKWARDS)),
-        broken("a reshape is in progress", b -> b.with(Feature.NEW_OFFSET)),
-        broken("write journal", b -> b.with(Feature.JOURNAL)),
-        broken("partial parity log", b -> b.with(Feature.PPL)),
-        broken("partial parity log", b -> b.with(Feature.MULTIPLE_PPLS)),
-        broken("feature RAID0_LAYOUT", b -> b.with(Feature.RAID0_LAYOUT)),
-        broken("a clustered array without a bitmap", b -> b.featureMap(0).with(Feature.CLUSTERED)),
+        broken("a reshape is in progress", b -> b.with(SuperblockFeature.RESHAPE_ACTIVE)),
+        broken("a reshape is in progress", b -> b.with(SuperblockFeature.RESHAPE_BACKWARDS)),
+        broken("a reshape is in progress", b -> b.with(SuperblockFeature.NEW_OFFSET)),
+        broken("write journal", b -> b.with(SuperblockFeature.JOURNAL)),
+        broken("partial parity log", b -> b.with(SuperblockFeature.PPL)),
+        broken("partial parity log", b -> b.with(SuperblockFeature.MULTIPLE_PPLS)),
+        broken("feature RAID0_LAYOUT", b -> b.with(SuperblockFeature.RAID0_LAYOUT)),
+        broken(
+            "a clustered array without a bitmap",
+            b -> b.featureMap(0).with(SuperblockFeature.CLUSTERED)),
         broken("size 0", b -> b.size(0)),
         broken("size 18446744073709551615", b -> b.size(-1)),
         broken("data_size 9 is less than 10", b -> b.size(8).dataSize(9)),
@@ -57,7 +59,9 @@ class SuperblockRulesTest {
         broken("bitmap_offset 9:", b -> b.bitmapOffset(9)),
         broken("bitmap_offset 2040:", b -> b.bitmapOffset(2040)),
         broken("bitmap_offset 2147483640:", b -> b.bitmapOffset(Integer.MAX_VALUE & ~7)),
-        broken("bad blocks were recorded on a clustered array", b -> b.with(Feature.CLUSTERED)),
+        broken(
+            "bad blocks were recorded on a clustered array",
+            b -> b.with(SuperblockFeature.CLUSTERED)),
         broken("bblog_size 0 is not in 1..8", b -> b.bblogSize(0)),
         broken("bblog_size 9 is not in 1..8", b -> b.bblogSize(9)),
         broken("bblog_offset 7:", b -> b.bblogOffset(7)),
@@ -76,7 +80,7 @@ class SuperblockRulesTest {
         broken("resync_offset 18446744073709551614 exceeds", b -> b.resyncOffset(-2)),
         broken(
             "recovery_offset 63489 exceeds size 63488",
-            b -> b.with(Feature.RECOVERY_OFFSET).recoveryOffset(63489)));
+            b -> b.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(63489)));
   }
 
   private static ImmutableIntArray roles(int count) {
@@ -119,12 +123,12 @@ class SuperblockRulesTest {
         s.toBuilder().devNumber(3).build(),
         s.toBuilder().devNumber(77).build(),
         s.toBuilder().devRoles(ImmutableIntArray.of()).build(),
-        s.toBuilder().with(Feature.RECOVERY_OFFSET).recoveryOffset(63488).build(),
-        s.toBuilder().with(Feature.RECOVERY_OFFSET).recoveryOffset(-1).build(),
+        s.toBuilder().with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(63488).build(),
+        s.toBuilder().with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(-1).build(),
         s.toBuilder()
-            .with(Feature.REPLACEMENT)
-            .with(Feature.RECOVERY_OFFSET)
-            .with(Feature.RECOVERY_BITMAP)
+            .with(SuperblockFeature.REPLACEMENT)
+            .with(SuperblockFeature.RECOVERY_OFFSET)
+            .with(SuperblockFeature.RECOVERY_BITMAP)
             .devRoles(ImmutableIntArray.of(0, 0, 1))
             .build(),
         s.toBuilder().recoveryOffset(-2).build(),

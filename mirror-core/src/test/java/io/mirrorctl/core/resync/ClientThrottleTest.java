@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 
 class ClientThrottleTest {
   private final AtomicLong nanos = new AtomicLong();
-  private final Pace pace = new Pace(env(), () -> 0);
+  private final SyncSpeedLimiter pace = new SyncSpeedLimiter(env(), () -> 0);
 
   private Env env() {
     Env system = Env.system();

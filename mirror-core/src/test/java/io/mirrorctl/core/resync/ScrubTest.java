@@ -14,8 +14,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
@@ -158,7 +158,7 @@ class ScrubTest extends SyncTestBase {
       Awaitility.await().until(() -> mirror.sync().progress().isPresent());
       mirror.array().members().reAdd("disk1");
       mirror.sync().speed(SyncSpeed.DEFAULT);
-      ScrubReport report = check.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      ScrubReport report = check.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(report.complete()).isTrue();
       assertThat(List.copyOf(events))
           .containsSubsequence(
@@ -177,7 +177,7 @@ class ScrubTest extends SyncTestBase {
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
       CompletableFuture<ScrubReport> check = mirror.sync().scrub(new Correction.Off());
-      assertThatThrownBy(() -> check.get(GiveUp.SECONDS, TimeUnit.SECONDS))
+      assertThatThrownBy(() -> check.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
           .hasMessageContaining("injected");
       assertThat(finished(events, "failed")).isLessThan(6);
     }
@@ -198,7 +198,7 @@ class ScrubTest extends SyncTestBase {
       sync.start();
       CompletableFuture<ScrubReport> check = sync.scrub(new Correction.Off());
       assertThat(check)
-          .failsWithin(GiveUp.AFTER)
+          .failsWithin(TestTimeout.AFTER)
           .withThrowableOfType(ExecutionException.class)
           .withMessageContaining("the array is being stopped");
       Awaitility.await().until(sync::isIdle);

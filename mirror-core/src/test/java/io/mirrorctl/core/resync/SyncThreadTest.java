@@ -20,8 +20,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
@@ -120,7 +120,7 @@ class SyncThreadTest extends SyncTestBase {
       });
     }
     try (LocalMirror mirror = assemble(disks)) {
-      assertThat(copying.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(copying.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       Thread client =
           Thread.ofPlatform()
               .start(() -> {

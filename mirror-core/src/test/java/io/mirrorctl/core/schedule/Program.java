@@ -4,8 +4,8 @@ package io.mirrorctl.core.schedule;
 @FunctionalInterface
 public interface Program {
   /**
-   * Starts the threads. {@link Threads#atEnd} registers the checks that must hold when all threads
-   * have finished.
+   * Starts the threads. {@link DeterministicScheduler#atEnd} registers the checks that must hold
+   * when all threads have finished.
    */
-  void start(Threads threads) throws Exception;
+  void start(DeterministicScheduler threads) throws Exception;
 }

@@ -11,9 +11,12 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An executor that runs an application's callbacks outside the lock manager's loop, so that a callback cannot block the loop.
+ * An executor that runs an application's callbacks outside the lock manager's loop, so that a
+ * callback cannot block the loop.
  *
- * <p>Callbacks start in the order of submission and normally run one at a time. If a callback waits for a future of the lock manager, or runs for longer than {@link #STALL_LIMIT}, the following callbacks continue on another thread.
+ * <p>Callbacks start in the order of submission and normally run one at a time. If a callback waits
+ * for a future of the lock manager, or runs for longer than {@link #STALL_LIMIT}, the following
+ * callbacks continue on another thread.
  */
 public final class Callbacks implements Executor {
   private static final Duration STALL_LIMIT = Duration.ofMillis(250);
@@ -51,10 +54,12 @@ public final class Callbacks implements Executor {
 
   /**
    * Returns a copy of an internal future whose request can be withdrawn.
-   * @param withdraw runs if the application completes the copy first, for example by a timeout. The action must not block, and must undo the request if the source succeeds nevertheless.
+   *
+   * @param withdraw runs if the application completes the copy first, for example by a timeout. The
+   *     action must not block, and must undo the request if the source succeeds nevertheless.
    */
   public <T> CompletableFuture<T> relay(CompletableFuture<T> source, Runnable withdraw) {
-    var copy = new CallerFuture<T>(this, withdraw);
+    var copy = new WithdrawableFuture<T>(this, withdraw);
     Executor delivery = source.isDone() ? Runnable::run : this;
     Background.onCompletion(
         source, (value, failure) -> delivery.execute(() -> copy.deliver(value, failure)));
@@ -62,7 +67,8 @@ public final class Callbacks implements Executor {
   }
 
   /**
-   * Hands the queued callbacks to another thread if the calling thread is running a callback and is about to block.
+   * Hands the queued callbacks to another thread if the calling thread is running a callback and is
+   * about to block.
    */
   synchronized void beforeWaiting() {
     if (Thread.currentThread().equals(dispatcher)) {

@@ -28,7 +28,8 @@ final class ArrayFence {
   private static final System.Logger LOG = DlmLogger.of(ArrayFence.class);
 
   /**
-   * The number of consecutive ZooKeeper reads that refresh this node's view. After two reads, the view is at least as recent as anything that the node has seen before.
+   * The number of consecutive ZooKeeper reads that refresh this node's view. After two reads, the
+   * view is at least as recent as anything that the node has seen before.
    */
   private static final int READS = 2;
 
@@ -52,6 +53,7 @@ final class ArrayFence {
 
   /**
    * Registers a new disk and fences all departed nodes on the disk before it is used.
+   *
    * @throws IOException if the nodes could not be fenced yet
    */
   void admit(FencingDevice disk) throws IOException {
@@ -76,7 +78,9 @@ final class ArrayFence {
   }
 
   /**
-   * Fences an incarnation of a node. After this call, each disk rejects the victim's requests before it executes any further request from this node.
+   * Fences an incarnation of a node. After this call, each disk rejects the victim's requests
+   * before it executes any further request from this node.
+   *
    * @throws IOException if that is not yet guaranteed; the message names the affected disks
    */
   void fence(Incarnation victim) throws IOException {
@@ -84,14 +88,16 @@ final class ArrayFence {
   }
 
   /**
-   * Schedules the fencing of the victims without waiting. This node's further requests to a disk wait until the victims are fenced on that disk.
+   * Schedules the fencing of the victims without waiting. This node's further requests to a disk
+   * wait until the victims are fenced on that disk.
    */
   void fenceFirst(Map<Integer, Long> victims) {
     disks.forEach(disk -> disk.fenceFirst(victims));
   }
 
   /**
-   * Fences the node that last used the slot, if that node has died. A live node is not fenced, because it may still hold other slots.
+   * Fences the node that last used the slot, if that node has died. A live node is not fenced,
+   * because it may still hold other slots.
    */
   void fence(SlotState.NeedsTakeover gone) throws IOException {
     awaitView();
@@ -104,7 +110,9 @@ final class ArrayFence {
   }
 
   /**
-   * Fences every incarnation that has ended. This repetition is needed because a disk may have been unreachable during the original fence, and the node responsible for retrying may have left since.
+   * Fences every incarnation that has ended. This repetition is needed because a disk may have been
+   * unreachable during the original fence, and the node responsible for retrying may have left
+   * since.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -5,11 +5,11 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
-import io.mirrorctl.core.array.LateEffects;
-import io.mirrorctl.core.array.LateRange;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.PostLeaseWriteRange;
 import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
-import io.mirrorctl.core.array.internal.assembly.LateWriteAnalysis;
+import io.mirrorctl.core.array.internal.assembly.PostLeaseWriteAnalyzer;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
@@ -26,7 +26,7 @@ import io.mirrorctl.dlm.lock.LockspaceSettings;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ClusterInfo;
 import io.mirrorctl.dlm.member.Incarnation;
-import io.mirrorctl.dlm.message.ChannelBinding;
+import io.mirrorctl.dlm.message.BroadcastChannelWiring;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import java.io.IOException;
@@ -73,17 +73,18 @@ final class ArrayJoin {
   private final List<LeasedDevice> devices;
 
   /**
-   * The same devices as {@link #devices}, but with a read-only lease for probing. A probe that hangs must not delay a regroup.
+   * The same devices as {@link #devices}, but with a read-only lease for probing. A probe that
+   * hangs must not delay a regroup.
    */
   private final List<LeasedDevice> probeDevices;
 
   private final ArrayLease lease;
   private final ArrayOptions options;
-  private final Coherence coherence;
+  private final WriteCoherenceMode coherence;
   private final ClusterNode.Start start;
-  private final TakeoverCount deaths = new TakeoverCount();
-  private final DiskPaths paths;
-  private final IncomingDisks incoming;
+  private final PendingTakeoverCounter deaths = new PendingTakeoverCounter();
+  private final DiskPathFailureCheck paths;
+  private final NewDiskAdmission incoming;
   private final ArrayMessageHandler inbox;
   private final ArrayLockspaceListener events;
   private LockspaceChannel channel;
@@ -103,7 +104,7 @@ final class ArrayJoin {
       List<? extends BlockDevice> devices,
       ArrayLease lease,
       ArrayOptions options,
-      Coherence coherence,
+      WriteCoherenceMode coherence,
       DiskFinder finder,
       ClusterNode.Start start) {
     this.start = start;
@@ -112,8 +113,8 @@ final class ArrayJoin {
     this.lease = lease;
     this.options = options;
     this.coherence = coherence;
-    this.paths = new DiskPaths(node.paths(), node.env());
-    this.incoming = new IncomingDisks(name, lease, finder, node.env());
+    this.paths = new DiskPathFailureCheck(node.paths(), node.env());
+    this.incoming = new NewDiskAdmission(name, lease, finder, node.env());
     this.devices = devices.stream().map(incoming::leased).toList();
     this.probeDevices =
         devices.stream().map(device -> new LeasedDevice(device, lease.readOnly())).toList();
@@ -135,7 +136,7 @@ final class ArrayJoin {
       }
       lease.setArray(identity.uuid(), claims());
       joinLockspace(identity);
-      List<LateRange> late = node.late().of(identity.uuid());
+      List<PostLeaseWriteRange> late = node.late().of(identity.uuid());
       ClusterArray array = assemble(identity.uuid(), rangesOf(identity), late);
       node.late().settled(identity.uuid(), late);
       joined = true;
@@ -175,7 +176,8 @@ final class ArrayJoin {
   }
 
   /**
-   * Leaves the lockspace and waits until the node has left, because this incarnation may join again.
+   * Leaves the lockspace and waits until the node has left, because this incarnation may join
+   * again.
    */
   private void leave() {
     try {
@@ -226,13 +228,13 @@ final class ArrayJoin {
       // Nodes without reservations could not write.
       parameters.put("--fence reservations", "in use");
     }
-    ArrayClusterPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
-        .ifPresent(text -> parameters.put(ArrayClusterPort.REDO, text));
+    DlmClusterPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
+        .ifPresent(text -> parameters.put(DlmClusterPort.REDO, text));
     boolean checksums = identity.keepsChecksums();
     for (int attempt = 1; channel == null; attempt++) {
-      parameters.remove(ChecksumAgreement.SETTING);
-      ChecksumAgreement.setting(checksums)
-          .ifPresent(text -> parameters.put(ChecksumAgreement.SETTING, text));
+      parameters.remove(ClusterChecksumCoordinator.SETTING);
+      ClusterChecksumCoordinator.setting(checksums)
+          .ifPresent(text -> parameters.put(ClusterChecksumCoordinator.SETTING, text));
       var settings = new LockspaceSettings(identity.slots(), parameters);
       boolean mayRetry = attempt < FULL_RETRIES;
       switch (join(lockspace, settings)) {
@@ -247,7 +249,7 @@ final class ArrayJoin {
           sleepBeforeRetry();
         }
         case JoinOutcome.Mismatch mismatch
-            when mismatch.parameter().equals(ChecksumAgreement.SETTING) && mayRetry -> {
+            when mismatch.parameter().equals(ClusterChecksumCoordinator.SETTING) && mayRetry -> {
           sleepBeforeRetry(); // Another node is changing the checksums, or has just done so.
           checksums = ArrayIdentity.read(probeDevices).keepsChecksums();
         }
@@ -255,7 +257,7 @@ final class ArrayJoin {
           String message =
               "%s: %s is \"%s\" on this node and \"%s\" on the nodes that are using the array"
                   .formatted(name, parameter, displayValue(ours), displayValue(theirs));
-          throw parameter.equals("coherent") && coherence == Coherence.CLIENTS
+          throw parameter.equals("coherent") && coherence == WriteCoherenceMode.CLIENTS
               ? new CoherenceRequiredException(message)
               : new IOException(message);
         }
@@ -296,7 +298,7 @@ final class ArrayJoin {
   private Optional<Long> rangesOf(ArrayIdentity identity) {
     return switch (coherence) {
       case CLIENTS -> Optional.empty();
-      case RANGE_LOCKS -> Optional.of(CoherentRanges.rangeBytes(identity.sizeBytes()));
+      case RANGE_LOCKS -> Optional.of(ClusterRangeLockManager.rangeBytes(identity.sizeBytes()));
     };
   }
 
@@ -305,7 +307,8 @@ final class ArrayJoin {
     // Run on the loop, so that no callback arrives before everything is set up.
     node.loop()
         .execute(() -> {
-          var binding = new ChannelBinding(node.membership(), node.lockspaces(), events, inbox);
+          var binding =
+              new BroadcastChannelWiring(node.membership(), node.lockspaces(), events, inbox);
           Background.onCompletion(
               binding.join(lockspace, settings, ANSWER_LIMIT),
               (result, failure) -> {
@@ -323,12 +326,12 @@ final class ArrayJoin {
     return Await.done(outcome, "joining the nodes that have %s in use".formatted(name));
   }
 
-  private ClusterArray assemble(UUID uuid, Optional<Long> rangeBytes, List<LateRange> late)
-      throws IOException {
+  private ClusterArray assemble(
+      UUID uuid, Optional<Long> rangeBytes, List<PostLeaseWriteRange> late) throws IOException {
     Lockspace lockspace = channel.lockspace();
     var slots = new SlotLocks(lockspace);
     slots.takeOwn();
-    var token = new ArrayToken(channel.channel(), slots);
+    var token = new ArrayTokenLock(channel.channel(), slots);
     var registry = new InSyncRegistry(node.lockspaces(), uuid, start);
     var changes =
         new MemberChangeCoordinator(token, inbox, paths, registry, node.env(), node::halt);
@@ -336,11 +339,12 @@ final class ArrayJoin {
     var turns = new ResyncPermits(lockspace, slots, channel.channel());
     var fence =
         new ArrayFence(devices, node.membership(), node.settings().maxNodes(), node.env().io());
-    var checksums = new ChecksumAgreement(lockspace, slots, token, changes, inbox, node.env());
+    var checksums =
+        new ClusterChecksumCoordinator(lockspace, slots, token, changes, inbox, node.env());
     var takeover =
-        new Takeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
+        new DeadNodeTakeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
     var port =
-        new ArrayClusterPort(
+        new DlmClusterPort(
             lockspace,
             slots,
             token,
@@ -361,18 +365,18 @@ final class ArrayJoin {
     incoming.fencedBy(fence);
     node.guard(fence);
     ClusterArray array;
-    try (ArrayToken.Held held = token.join()) {
+    try (ArrayTokenLock.Held held = token.join()) {
       SlotLocks.Snapshot seen = slots.seen();
       fence.fenceEndedIncarnations();
       if (!late.isEmpty()) {
         boolean takenOver =
             slots.waiting().values().stream()
                 .noneMatch(gone -> gone.node() == node.settings().node());
-        port.late(LateWriteAnalysis.effectsOf(late, devices, takenOver));
+        port.late(PostLeaseWriteAnalyzer.effectsOf(late, devices, takenOver));
         repairMetadata(port, seen, held);
       }
       MirrorArray mirror = open(port, seen);
-      slots.tell(new SlotBlock(true, List.of()));
+      slots.publish(new SlotLockValue(true, List.of()));
       boolean alone = seen.active().isEmpty();
       if (alone) {
         takeover.freeAll();
@@ -398,7 +402,7 @@ final class ArrayJoin {
                   incoming,
                   new ClusterFailureStore(node.lockspaces(), uuid),
                   rangeBytes.map(bytes ->
-                      new CoherentRanges(
+                      new ClusterRangeLockManager(
                           lockspace,
                           mirror.device()::sizeBytes,
                           bytes,
@@ -416,11 +420,13 @@ final class ArrayJoin {
   }
 
   /**
-   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have completed writes after its lease expired, and so overwritten newer bitmap slots and superblocks. The state that the other nodes hold in memory is authoritative.
+   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have
+   * completed writes after its lease expired, and so overwritten newer bitmap slots and
+   * superblocks. The state that the other nodes hold in memory is authoritative.
    */
-  private void repairMetadata(ArrayClusterPort port, SlotLocks.Snapshot seen, ArrayToken.Held held)
-      throws IOException {
-    boolean metadata = port.late().filter(LateEffects::metadata).isPresent();
+  private void repairMetadata(
+      DlmClusterPort port, SlotLocks.Snapshot seen, ArrayTokenLock.Held held) throws IOException {
+    boolean metadata = port.late().filter(PostLeaseWriteImpact::metadata).isPresent();
     Optional<Integer> first = seen.active().stream().findFirst();
     if (!metadata || first.isEmpty()) {
       return;
@@ -435,7 +441,7 @@ final class ArrayJoin {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: the other nodes have rewritten the metadata that late writes may have changed",
+        "{0}: the other nodes have rewritten the metadata that delayed writes of this node may have changed",
         name);
   }
 

@@ -7,22 +7,26 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The node's I/O lease for the members of one array. This class also records the writes that completed after the lease had expired.
+ * The node's I/O lease for the members of one array. This class also records the writes that
+ * completed after the lease had expired.
  */
 final class ArrayLease implements IoLease {
-  private final LeaseGate gate;
-  private final LateWrites late;
+  private final IoLeaseGate gate;
+  private final PostLeaseWriteRegistry late;
   private volatile UUID array;
   private volatile Map<String, SectorRange> harmless = Map.of();
 
-  ArrayLease(LeaseGate gate, LateWrites late) {
+  ArrayLease(IoLeaseGate gate, PostLeaseWriteRegistry late) {
     this.gate = gate;
     this.late = late;
   }
 
   /**
    * Sets the identity of the array. Must be called before anything is written.
-   * @param claims the location of the ownership records on each disk; writes that complete there after the lease has expired are harmless, because readers know how far an ownership record can be trusted
+   *
+   * @param claims the location of the ownership records on each disk; writes that complete there
+   *     after the lease has expired are harmless, because readers know how far an ownership record
+   *     can be trusted
    */
   void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
@@ -30,7 +34,8 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. The node never waits for reads under this lease to complete, because reads change nothing.
+   * Returns a lease for callers that only read. The node never waits for reads under this lease to
+   * complete, because reads change nothing.
    */
   IoLease readOnly() {
     return new IoLease() {

@@ -5,7 +5,8 @@ import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.util.Optional;
 
 /**
- * The listener for the joins and departures that an array's lockspace reports. The listener runs on the event loop.
+ * The listener for the joins and departures that an array's lockspace reports. The listener runs on
+ * the event loop.
  */
 final class ArrayLockspaceListener implements LockspaceListener {
   /** Returns true, because each slot has a bitmap that must be taken over. */
@@ -14,12 +15,12 @@ final class ArrayLockspaceListener implements LockspaceListener {
     return true;
   }
 
-  private final TakeoverCount deaths;
+  private final PendingTakeoverCounter deaths;
   private final ArrayMessageHandler inbox;
-  private volatile Optional<Takeover> takeover = Optional.empty();
+  private volatile Optional<DeadNodeTakeover> takeover = Optional.empty();
   private volatile Runnable freed = () -> {};
 
-  ArrayLockspaceListener(TakeoverCount deaths, ArrayMessageHandler inbox) {
+  ArrayLockspaceListener(PendingTakeoverCounter deaths, ArrayMessageHandler inbox) {
     this.deaths = deaths;
     this.inbox = inbox;
   }
@@ -29,7 +30,7 @@ final class ArrayLockspaceListener implements LockspaceListener {
    *
    * @param whenFreed called when any node has taken over a slot
    */
-  void begin(Takeover begun, Runnable whenFreed) {
+  void begin(DeadNodeTakeover begun, Runnable whenFreed) {
     freed = whenFreed;
     takeover = Optional.of(begun);
     begun.start();
@@ -48,7 +49,7 @@ final class ArrayLockspaceListener implements LockspaceListener {
   @Override
   public void done(long generation) {
     deaths.done();
-    takeover.ifPresent(Takeover::start);
+    takeover.ifPresent(DeadNodeTakeover::start);
   }
 
   @Override
@@ -60,7 +61,7 @@ final class ArrayLockspaceListener implements LockspaceListener {
   public void left(int slot, int node, boolean needsTakeover, long generation) {
     if (needsTakeover) {
       deaths.began(slot);
-      takeover.ifPresent(Takeover::start);
+      takeover.ifPresent(DeadNodeTakeover::start);
     } else {
       inbox.forget(slot);
     }

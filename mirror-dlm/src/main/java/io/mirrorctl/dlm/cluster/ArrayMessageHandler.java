@@ -17,7 +17,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
 import io.mirrorctl.dlm.message.Envelope;
-import io.mirrorctl.dlm.message.MemberReport;
+import io.mirrorctl.dlm.message.MemberFailureReport;
 import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.io.ByteArrayOutputStream;
@@ -38,15 +38,18 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that applies the messages, arrivals and departures of other nodes to the array. The handler processes one event at a time, on threads that may block.
+ * The handler that applies the messages, arrivals and departures of other nodes to the array. The
+ * handler processes one event at a time, on threads that may block.
  *
- * <p>Known limitation: if only this node has lost a disk server, the node cannot fail the disk while another node is waiting for its answer. This node then waits for the server, and is ejected after 35 s.
+ * <p>Known limitation: if only this node has lost a disk server, the node cannot fail the disk
+ * while another node is waiting for its answer. This node then waits for the server, and is ejected
+ * after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
 
-  private final DiskPaths paths;
-  private final IncomingDisks incoming;
+  private final DiskPathFailureCheck paths;
+  private final NewDiskAdmission incoming;
   private final Executor sequence;
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
@@ -55,7 +58,8 @@ final class ArrayMessageHandler implements MessageListener {
   private volatile Optional<ArrayControl> assembled = Optional.empty();
 
   /**
-   * The ranges that other nodes are copying. This field and the following fields are accessed only on the sequential executor.
+   * The ranges that other nodes are copying. This field and the following fields are accessed only
+   * on the sequential executor.
    */
   private final PeerWindows peers = new PeerWindows();
 
@@ -65,7 +69,8 @@ final class ArrayMessageHandler implements MessageListener {
   private int proposal;
 
   /**
-   * The slot of the node that made the last proposal. If that node leaves without making the proposed change, the proposal is withdrawn.
+   * The slot of the node that made the last proposal. If that node leaves without making the
+   * proposed change, the proposal is withdrawn.
    */
   private int proposer = -1;
 
@@ -73,12 +78,15 @@ final class ArrayMessageHandler implements MessageListener {
   private int holder = -1;
 
   /**
-   * Whether this node is no longer a cluster member. A halted node answers no messages, because its I/O may still be in flight.
+   * Whether this node is no longer a cluster member. A halted node answers no messages, because its
+   * I/O may still be in flight.
    */
   private volatile boolean halted;
 
   /**
-   * Whether another node has completed a change of members since the array was closed here. That change informs all nodes that writes from this node may have missed a member. Accessed only on the sequential executor.
+   * Whether another node has completed a change of members since the array was closed here. That
+   * change informs all nodes that writes from this node may have missed a member. Accessed only on
+   * the sequential executor.
    */
   private boolean told;
 
@@ -87,7 +95,8 @@ final class ArrayMessageHandler implements MessageListener {
    *
    * @param halt ends this node's cluster membership immediately
    */
-  ArrayMessageHandler(DiskPaths paths, IncomingDisks incoming, Env env, Consumer<String> halt) {
+  ArrayMessageHandler(
+      DiskPathFailureCheck paths, NewDiskAdmission incoming, Env env, Consumer<String> halt) {
     this.paths = paths;
     this.incoming = incoming;
     this.halt = halt;
@@ -101,7 +110,8 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Stops applying messages because the array is closed. Other nodes that change the members may still have to wait for this node.
+   * Stops applying messages because the array is closed. Other nodes that change the members may
+   * still have to wait for this node.
    */
   void close() {
     control = Optional.empty();
@@ -157,13 +167,13 @@ final class ArrayMessageHandler implements MessageListener {
     switch (envelope.message()) {
       case Hold _ -> {
         if (!told) {
-          return Answer.Lost.UNTOLD;
+          return Answer.Lost.UNKNOWN;
         }
       }
       case MetadataUpdated _ -> told = true;
       case ClusterMessage.NewDisk(UUID device, int _) -> {
         if (assembled.filter(array -> array.mayChange(device)).isPresent()) {
-          return Answer.refused(IncomingDisks.WRITES_IN_FLIGHT);
+          return Answer.refused(NewDiskAdmission.WRITES_IN_FLIGHT);
         }
       }
       default -> {}
@@ -176,8 +186,8 @@ final class ArrayMessageHandler implements MessageListener {
       case Hold(var _, long _, var failing) -> {
         ArrayControl.Held held = array.hold(set(failing), envelope.sender() == holder);
         holder = envelope.sender();
-        var losses = new MemberReport(bits(held.failing()), held.missed());
-        if (!losses.equals(MemberReport.NONE)) {
+        var losses = new MemberFailureReport(bits(held.failing()), held.missed());
+        if (!losses.equals(MemberFailureReport.NONE)) {
           return new Answer.Lost(losses);
         }
       }
@@ -233,7 +243,7 @@ final class ArrayMessageHandler implements MessageListener {
       }
       case ClusterMessage.Probe(int number) -> {
         if (paths.isReached(array, number)) {
-          return Answer.refused(DiskPaths.REACHED);
+          return Answer.refused(DiskPathFailureCheck.REACHED);
         }
       }
       case ClusterMessage.Cut cut -> {
@@ -260,16 +270,18 @@ final class ArrayMessageHandler implements MessageListener {
           : new Answer.Accepted();
     } catch (IOException e) {
       LOG.log(Level.WARNING, "the array cannot be resized: {0}", e.getMessage());
-      return Answer.refused("it cannot resize, see its log");
+      return Answer.refused("the node cannot resize the array; see its log");
     }
   }
 
   /**
-   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. Such a message cannot be refused. However, I/O is suspended and nothing is in flight, so the node can comply by abandoning the array.
+   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. Such a
+   * message cannot be refused. However, I/O is suspended and nothing is in flight, so the node can
+   * comply by abandoning the array.
    */
   private Answer onApplyFailure(String reason) {
     if (paths.areChecked()) {
-      paths.lose(new DiskPaths.Loss(Optional.empty(), Optional.empty(), reason));
+      paths.lose(new DiskPathFailureCheck.Loss(Optional.empty(), Optional.empty(), reason));
       return new Answer.Accepted();
     }
     halt.accept("cannot apply a change to the array's members: " + reason);
@@ -285,7 +297,8 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * A buffer for a disk name that arrives in several messages. Only one thread at a time may use the buffer.
+   * A buffer for a disk name that arrives in several messages. Only one thread at a time may use
+   * the buffer.
    */
   private static final class DiskNameParts {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
@@ -306,7 +319,10 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * The ranges that other nodes are copying, according to their messages. A message carries a mask only for the most recently announced window; an earlier window keeps the mask with which it was announced. If this node joined too late to receive a window's mask, it assumes that the whole window is being copied.
+   * The ranges that other nodes are copying, according to their messages. A message carries a mask
+   * only for the most recently announced window; an earlier window keeps the mask with which it was
+   * announced. If this node joined too late to receive a window's mask, it assumes that the whole
+   * window is being copied.
    *
    * <p>Threading: may be used by one thread at a time.
    */

@@ -20,11 +20,15 @@ import java.util.regex.Pattern;
 /**
  * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
  *
- * <p>The proposals are sent as {@link Application} messages, which earlier releases can decode and then refuse. A new kind of message would halt a node of an earlier release that had to complete the delivery for a dead sender. The reply to a query is encoded as a refusal, because only a refusal can carry data.
+ * <p>The proposals are sent as {@link Application} messages, which earlier releases can decode and
+ * then refuse. A new kind of message would halt a node of an earlier release that had to complete
+ * the delivery for a dead sender. The reply to a query is encoded as a refusal, because only a
+ * refusal can carry data.
  */
 final class ChecksumMessages {
   /**
-   * The reason with which a node refuses a message whose content it does not recognize. Earlier releases use the same text.
+   * The reason with which a node refuses a message whose content it does not recognize. Earlier
+   * releases use the same text.
    */
   static final String UNKNOWN = "this lockspace is an array's";
 
@@ -44,13 +48,16 @@ final class ChecksumMessages {
 
   /**
    * The reply to a query for the blocks that a node has written.
+   *
    * @param unwritten the number of leading blocks that the node has not written
-   * @param mask a bit for each of the next {@link #MASK_BLOCKS} blocks, set if the node has written the block
+   * @param mask a bit for each of the next {@link #MASK_BLOCKS} blocks, set if the node has written
+   *     the block
    */
   record Written(int unwritten, BitSet mask) {}
 
   /**
-   * Returns a message that asks the node in the given slot which of the given blocks it has written.
+   * Returns a message that asks the node in the given slot which of the given blocks it has
+   * written.
    */
   static Application query(int slot, long first, int count) {
     return new Application(
@@ -64,7 +71,8 @@ final class ChecksumMessages {
   }
 
   /**
-   * Returns a message that proposes to turn checksums on or off, to move them, or to change their label.
+   * Returns a message that proposes to turn checksums on or off, to move them, or to change their
+   * label.
    */
   static Application change(long neededSectors) {
     return new Application(
@@ -76,7 +84,8 @@ final class ChecksumMessages {
   }
 
   /**
-   * Decodes the reply to a query from the reason of a refusal. Returns empty if the reason is not such a reply.
+   * Decodes the reply to a query from the reason of a refusal. Returns empty if the reason is not
+   * such a reply.
    */
   static Optional<Written> written(String reason) {
     Matcher reply = REPLY.matcher(reason);
@@ -88,9 +97,7 @@ final class ChecksumMessages {
         : Optional.empty();
   }
 
-  /**
-   * Returns this node's answer to an application message. Unrecognized content is refused.
-   */
+  /** Returns this node's answer to an application message. Unrecognized content is refused. */
   static Answer answer(Application message, Supplier<ChecksumControl> array) {
     ByteBuffer content = message.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (content.remaining() == QUERY_BYTES && content.get(0) == QUERY) {
@@ -124,7 +131,7 @@ final class ChecksumMessages {
           ? Answer.refused(BitmapResize.tooSmall(tooSmall.getAsInt()))
           : new Answer.Accepted();
     } catch (IOException e) {
-      return Answer.refused("it cannot read the size of a disk");
+      return Answer.refused("the node cannot read the size of a disk");
     }
   }
 }

@@ -30,11 +30,15 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /**
- * An array that this node uses together with other nodes, as returned by {@link ClusterNode#assemble}.
+ * An array that this node uses together with other nodes, as returned by {@link
+ * ClusterNode#assemble}.
  *
- * <p>This class only coordinates; {@link MirrorArray} does the mirroring. The array calls the cluster through a {@link ClusterPort}, and the cluster calls the array through its {@link ArrayControl}.
+ * <p>This class only coordinates; {@link MirrorArray} does the mirroring. The array calls the
+ * cluster through a {@link ClusterPort}, and the cluster calls the array through its {@link
+ * ArrayControl}.
  *
- * <p>Threading: may be called from any thread except the cluster's callbacks. When the node halts, the array halts too. A halted array fails all requests and cannot be used again.
+ * <p>Threading: may be called from any thread except the cluster's callbacks. When the node halts,
+ * the array halts too. A halted array fails all requests and cannot be used again.
  */
 public final class ClusterArray implements Mirror {
   private static final System.Logger LOG = DlmLogger.of(ClusterArray.class);
@@ -58,18 +62,18 @@ public final class ClusterArray implements Mirror {
       SyncThread sync,
       LockspaceChannel channel,
       SlotLocks slots,
-      ArrayToken token,
+      ArrayTokenLock token,
       MemberChangeCoordinator changes,
       PathDiagnosis looks,
       ResyncPermits turns,
-      Takeover takeover,
+      DeadNodeTakeover takeover,
       ArrayMessageHandler inbox,
-      IncomingDisks incoming,
+      NewDiskAdmission incoming,
       FailureStore failures,
-      Optional<CoherentRanges> ranges) {}
+      Optional<ClusterRangeLockManager> ranges) {}
 
   private final Parts parts;
-  private final ClientDevice device;
+  private final ClusterArrayDevice device;
   private final Duration margin;
   private final Env env;
   private final Consumer<String> halt;
@@ -85,7 +89,7 @@ public final class ClusterArray implements Mirror {
    */
   private final CompletableFuture<Outlook> out = new CompletableFuture<>();
 
-  private final CompletableFuture<PathLost> lost = new CompletableFuture<>();
+  private final CompletableFuture<PathLossReason> lost = new CompletableFuture<>();
 
   /**
    * Creates the array from its components.
@@ -99,7 +103,7 @@ public final class ClusterArray implements Mirror {
     this.parts = parts;
     this.env = env;
     this.halt = halt;
-    this.device = new ClientDevice(parts.array().device(), parts.ranges(), this::outlook);
+    this.device = new ClusterArrayDevice(parts.array().device(), parts.ranges(), this::outlook);
   }
 
   /**
@@ -134,9 +138,7 @@ public final class ClusterArray implements Mirror {
     return parts.sync();
   }
 
-  /**
-   * Returns the block device for the clients of this node. Closing the device has no effect.
-   */
+  /** Returns the block device for the clients of this node. Closing the device has no effect. */
   @Override
   public BlockDevice device() {
     return device;
@@ -156,12 +158,15 @@ public final class ClusterArray implements Mirror {
    * Returns the node that is currently copying between the members or comparing them, according to
    * ZooKeeper.
    */
-  public CompletableFuture<Optional<Copier>> copier() {
-    return lockspace().table(ResyncPermits.RESOURCE).thenApply(Copier::in);
+  public CompletableFuture<Optional<ResyncOwner>> copier() {
+    return lockspace().table(ResyncPermits.RESOURCE).thenApply(ResyncOwner::in);
   }
 
   /**
-   * Waits until the {@link #lockspace} shows which nodes use the array, excluding nodes that stopped the array before this call. If no other node uses the array, this method first tries to take over the slots of departed nodes. If other nodes use the array, this method does not wait for a takeover, which may depend on one of those nodes.
+   * Waits until the {@link #lockspace} shows which nodes use the array, excluding nodes that
+   * stopped the array before this call. If no other node uses the array, this method first tries to
+   * take over the slots of departed nodes. If other nodes use the array, this method does not wait
+   * for a takeover, which may depend on one of those nodes.
    */
   public void catchUp() throws IOException {
     var _ = Await.done(lockspace().catchUp(), "querying which nodes have " + name() + " in use");
@@ -200,7 +205,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Protects an open disk with this node's lease and fencing, and passes the protected disk to the action.
+   * Protects an open disk with this node's lease and fencing, and passes the protected disk to the
+   * action.
    */
   public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
     parts.incoming().admit(disk, action::accept);
@@ -224,14 +230,17 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns the reason why this node's last takeover from a dead node failed, or empty if the takeover did not fail.
+   * Returns the reason why this node's last takeover from a dead node failed, or empty if the
+   * takeover did not fail.
    */
   public Optional<String> takeoverFailure() {
     return parts.takeover().lastFailure();
   }
 
   /**
-   * Returns whether the array has stopped on this node without losing client writes. No writes are lost if they are all on stable storage. Writes are also safe on disks that other nodes continue to use, provided that those disks have lost no data so far.
+   * Returns whether the array has stopped on this node without losing client writes. No writes are
+   * lost if they are all on stable storage. Writes are also safe on disks that other nodes continue
+   * to use, provided that those disks have lost no data so far.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -242,7 +251,7 @@ public final class ClusterArray implements Mirror {
    * member that other nodes can. Requests fail from then on, and the array must still be {@link
    * #stop stopped}.
    */
-  public CompletableFuture<PathLost> lost() {
+  public CompletableFuture<PathLossReason> lost() {
     return lost.copy();
   }
 
@@ -296,7 +305,7 @@ public final class ClusterArray implements Mirror {
     quiesce("is stopped");
     IOException failure;
     boolean clean;
-    try (ArrayToken.Held held = parts.token().take()) {
+    try (ArrayTokenLock.Held held = parts.token().take()) {
       parts.changes().settleIfInterrupted(held);
       failure = closeArray();
       clean =
@@ -304,8 +313,9 @@ public final class ClusterArray implements Mirror {
               && parts.array().status().dirtyChunks() == 0
               && !parts.array().checksums().hasMarks();
       parts.inbox().close();
-      if (clean) { // If the stop is not clean, the slot counts as in use until it is marked for takeover.
-        parts.slots().tell(SlotBlock.EMPTY);
+      if (clean) { // If the stop is not clean, the slot counts as in use until it is marked for
+                   // takeover.
+        parts.slots().publish(SlotLockValue.EMPTY);
       }
     } finally {
       var _ = closeArray(); // Close the array even if the token could not be acquired.
@@ -348,14 +358,16 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until failed disks have completed this node's outstanding writes, which could otherwise take effect after such a disk is re-added. While this node keeps its slot, the other nodes consult it before they use the disk again. The interrupt status is preserved.
+   * Waits until failed disks have completed this node's outstanding writes, which could otherwise
+   * take effect after such a disk is re-added. While this node keeps its slot, the other nodes
+   * consult it before they use the disk again. The interrupt status is preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
     diskWithOutstandingWrites.ifPresent(disk ->
         LOG.log(
             Level.WARNING,
-            "{0}: slot {1} is kept until {2} has answered all writes",
+            "{0}: bitmap slot {1} is kept until {2} has completed all writes",
             name(),
             slot(),
             disk));
@@ -389,9 +401,11 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this method returns. The caller must hold the token, or another node must have suspended this node's I/O. Either condition ensures that the other nodes neither miss the departure nor wait for it.
+   * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
+   * method returns. The caller must hold the token, or another node must have suspended this node's
+   * I/O. Either condition ensures that the other nodes neither miss the departure nor wait for it.
    */
-  void abandon(DiskPaths.Loss loss) {
+  void abandon(DiskPathFailureCheck.Loss loss) {
     Optional<String> disk =
         loss.number()
             .flatMap(number ->
@@ -399,21 +413,21 @@ public final class ClusterArray implements Mirror {
                     .filter(member -> member.devNumber() == number)
                     .map(ArrayStatus.MemberStatus::disk)
                     .findFirst());
-    PathLost why =
-        new PathLost(
+    PathLossReason why =
+        new PathLossReason(
             disk, loss.reachedBy().map(this::nodeOf).orElse(OptionalInt.empty()), loss.cause());
     String text = why.text(Integer::toString);
     LOG.log(
         Level.WARNING,
-        "{0}: this node has given up the array, slot {1}: {2}",
+        "{0}: this node has abandoned the array and its bitmap slot {1}: {2}",
         name(),
         slot(),
         text);
     if (halted.isEmpty()) {
       halted = Optional.of(text);
     }
-    parts.control().halt("given up: " + text);
-    parts.ranges().ifPresent(ranges -> ranges.end(name() + " was given up by this node: " + text));
+    parts.control().halt("abandoned: " + text);
+    parts.ranges().ifPresent(ranges -> ranges.end(name() + " was abandoned by this node: " + text));
     Future<?> limit =
         env.after(
             ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not complete"));
@@ -444,14 +458,16 @@ public final class ClusterArray implements Mirror {
 
   /** Leaves the array as a dead node would, so that other nodes take over the slot. */
   private void drop() throws IOException {
-    quiesce("is given up: " + halted.orElseThrow());
+    quiesce("is abandoned: " + halted.orElseThrow());
     closeLogged();
     awaitMargin();
     checkLeft(leaveLockspace(Lockspace.Leaving.NEEDS_TAKEOVER));
   }
 
   /**
-   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may still be executed. If a disk server's disk takes longer than the margin, those requests can overwrite newer writes.
+   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may
+   * still be executed. If a disk server's disk takes longer than the margin, those requests can
+   * overwrite newer writes.
    */
   private void awaitMargin() {
     try {
@@ -479,7 +495,7 @@ public final class ClusterArray implements Mirror {
 
   /** Called when a slot has been taken over. */
   void takenOver() {
-    parts.ranges().ifPresent(CoherentRanges::takenOver);
+    parts.ranges().ifPresent(ClusterRangeLockManager::takenOver);
   }
 
   /** Returns the port through which the array calls the cluster. */

@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.readd.FailureRecord;
 import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.dlm.record.PutOutcome;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.dlm.store.Store;
@@ -18,7 +18,8 @@ import java.util.function.UnaryOperator;
 /**
  * The storage for the {@link FailureRecord} of a shared array in ZooKeeper.
  *
- * <p>Threading: any thread except the event loop. An update blocks while ZooKeeper is unreachable, and fails when the session ends.
+ * <p>Threading: any thread except the event loop. An update blocks while ZooKeeper is unreachable,
+ * and fails when the session ends.
  */
 final class ClusterFailureStore implements FailureStore {
   private static final String KIND = "failures";
@@ -44,12 +45,12 @@ final class ClusterFailureStore implements FailureStore {
         return known;
       }
       OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
-      PutOutcome outcome =
+      RecordUpdateResult outcome =
           Await.done(records.put(key, next.encode(), version), "recording disk failures");
-      if (outcome instanceof PutOutcome.Done) {
+      if (outcome instanceof RecordUpdateResult.Done) {
         return next;
       }
-      if (outcome instanceof PutOutcome.Over) {
+      if (outcome instanceof RecordUpdateResult.Over) {
         throw new IOException(
             "disk failures cannot be recorded, because this node is no longer in the cluster");
       }
@@ -57,7 +58,8 @@ final class ClusterFailureStore implements FailureStore {
   }
 
   /**
-   * Reads the stored record. An entry with a damaged header is returned as empty text, so that the entry can be replaced.
+   * Reads the stored record. An entry with a damaged header is returned as empty text, so that the
+   * entry can be replaced.
    */
   private Optional<SharedRecord> read() throws IOException {
     String what = "reading the record of disk failures";

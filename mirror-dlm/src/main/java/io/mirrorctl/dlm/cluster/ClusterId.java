@@ -5,9 +5,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.util.List;
@@ -15,7 +15,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The UUID by which the nodes of a cluster recognize each other on the disks. The first node creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
+ * The UUID by which the nodes of a cluster recognize each other on the disks. The first node
+ * creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses
+ * other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
  */
 final class ClusterId {
   static final String PATH = "/ensemble";
@@ -28,7 +30,7 @@ final class ClusterId {
   /** Reads the cluster's UUID, and creates it if it does not exist. */
   static UUID of(Store store, Env env) throws IOException {
     while (true) {
-      Optional<Entry> entry = Await.done(store.read(PATH), WHAT);
+      Optional<StoreEntry> entry = Await.done(store.read(PATH), WHAT);
       if (entry.isPresent()) {
         try {
           return decode(entry.get().data());

@@ -4,12 +4,12 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.LateRange;
+import io.mirrorctl.core.array.PostLeaseWriteRange;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.core.format.ClaimOwner;
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
@@ -54,7 +54,8 @@ public final class ClusterNode implements AutoCloseable {
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
-   * A listener for the node's events. Its methods are called on the node's event loop and must not block.
+   * A listener for the node's events. Its methods are called on the node's event loop and must not
+   * block.
    */
   public interface Listener {
     /** Called when another node is up. */
@@ -73,13 +74,12 @@ public final class ClusterNode implements AutoCloseable {
      */
     default void unfenced(Incarnation node, String why) {}
 
-    /**
-     * Called when the node's I/O is paused or resumed.
-     */
+    /** Called when the node's I/O is paused or resumed. */
     default void ioHeld(Optional<HoldCause> cause) {}
 
     /**
-     * Called when this incarnation has ended for any reason other than {@link ClusterNode#leave}. Requests fail from now on. The listener is not called again.
+     * Called when this incarnation has ended for any reason other than {@link ClusterNode#leave}.
+     * Requests fail from now on. The listener is not called again.
      */
     default void halted(String reason) {}
 
@@ -89,46 +89,55 @@ public final class ClusterNode implements AutoCloseable {
     }
 
     /**
-     * Called when this incarnation lost its membership while it was joining. The listener is not called again.
+     * Called when this incarnation lost its membership while it was joining. The listener is not
+     * called again.
      */
     default void fellOut(HaltCode code, String reason) {}
   }
 
   /**
    * The state of a node that outlives its incarnations.
+   *
    * @param cluster the human-readable name of the cluster
    * @param node the human-readable name of the node
    * @param late the writes of earlier incarnations that completed after their lease had expired
    * @param past the times after which earlier incarnations could no longer write
    */
-  public record Self(String cluster, String node, LateWrites late, PastIncarnations past) {
+  public record Self(
+      String cluster, String node, PostLeaseWriteRegistry late, PastIncarnations past) {
 
     /**
      * Creates the state of a node that does not know when its earlier incarnations stopped writing.
      */
-    public Self(String cluster, String node, LateWrites late) {
+    public Self(String cluster, String node, PostLeaseWriteRegistry late) {
       this(cluster, node, late, new PastIncarnations());
     }
   }
 
   /**
    * The components that decide what happens when nodes are lost.
+   *
    * @param arbiter decides whether this node continues without the lost nodes
-   * @param fence the fence agent, which is called for a dead node after the node has been fenced on all disks that support fencing
+   * @param fence the fence agent, which is called for a dead node after the node has been fenced on
+   *     all disks that support fencing
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /**
-     * No arbiter and no fence agent: every node that has a ZooKeeper session continues once the leases of the dead nodes have expired.
+     * No arbiter and no fence agent: every node that has a ZooKeeper session continues once the
+     * leases of the dead nodes have expired.
      */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
    * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
+   *
    * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} takes effect only with a {@link DegradedStartProof}, because the degraded start is automatic rather than requested by an operator
+   * @param needsProof whether {@link ArrayOptions#run} takes effect only with a {@link
+   *     DegradedStartSafetyCheck}, because the degraded start is automatic rather than requested by
+   *     an operator
    */
-  public record Start(InSyncWitness witness, boolean needsProof) {}
+  public record Start(LocalInSyncRecordStore witness, boolean needsProof) {}
 
   private final MemberSettings settings;
   private final PathPolicy paths;
@@ -137,7 +146,7 @@ public final class ClusterNode implements AutoCloseable {
   private final Listener listener;
   private final Self self;
   private final Membership membership;
-  private final LeaseGate gate;
+  private final IoLeaseGate gate;
   private final StorageFenceAgent disksFirst;
 
   /** The fences of the arrays that are in use. */
@@ -146,7 +155,7 @@ public final class ClusterNode implements AutoCloseable {
   /** The epoch of the last reported view. */
   private volatile long epoch;
 
-  private volatile Optional<ClaimOwner> owner = Optional.empty();
+  private volatile Optional<ArrayOwnerIdentity> owner = Optional.empty();
 
   /** The arrays in use. This list's monitor also guards the following field. */
   private final List<ClusterArray> arrays = new ArrayList<>();
@@ -188,12 +197,14 @@ public final class ClusterNode implements AutoCloseable {
                 judges.arbiter(),
                 disksFirst,
                 self.past()));
-    this.gate = new LeaseGate(() -> membership.lease().isValid(), env);
+    this.gate = new IoLeaseGate(() -> membership.lease().isValid(), env);
   }
 
   /**
    * Joins the cluster.
-   * @param self the node's state. The cluster and node names are recorded on the disks, so that nodes outside this cluster can see who uses an array.
+   *
+   * @param self the node's state. The cluster and node names are recorded on the disks, so that
+   *     nodes outside this cluster can see who uses an array.
    * @param servers returns the connector that opens sessions on the given loop
    * @param paths the policy for members that this node cannot reach but other nodes can
    * @throws IOException if the node cannot join; the message says why
@@ -216,7 +227,7 @@ public final class ClusterNode implements AutoCloseable {
         throw new IOException(result.text());
       }
       node.identify();
-      new JoinLedger(node.lockspaces()).register();
+      new ClusterJoinCounter(node.lockspaces()).register();
       joined = true;
       return node;
     } finally {
@@ -230,7 +241,7 @@ public final class ClusterNode implements AutoCloseable {
     epoch = Await.done(membership.clusterInfo(), "querying the cluster view").epoch();
     owner =
         Optional.of(
-            ClaimOwner.ofCluster(
+            ArrayOwnerIdentity.ofCluster(
                 ClusterId.of(membership.store(), env),
                 self.cluster(),
                 self.node(),
@@ -254,14 +265,18 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns the context for creating lockspaces and shared records that do not belong to an array. The caller must notify such lockspaces of every view change, and must leave them before the node leaves the cluster.
+   * Returns the context for creating lockspaces and shared records that do not belong to an array.
+   * The caller must notify such lockspaces of every view change, and must leave them before the
+   * node leaves the cluster.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
   /**
-   * Returns the remaining lease time. During that time, the other nodes cannot continue without this node, even if this node loses contact with the cluster. The result is zero once this node's I/O has been stopped.
+   * Returns the remaining lease time. During that time, the other nodes cannot continue without
+   * this node, even if this node loses contact with the cluster. The result is zero once this
+   * node's I/O has been stopped.
    */
   public Duration lease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
@@ -294,9 +309,10 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns the first hundred writes that completed after the lease had permanently expired. These writes may have reached the disks after the other nodes had declared this node dead.
+   * Returns the first hundred writes that completed after the lease had permanently expired. These
+   * writes may have reached the disks after the other nodes had declared this node dead.
    */
-  public List<LateRange> lateWrites() {
+  public List<PostLeaseWriteRange> lateWrites() {
     return gate.lateWrites();
   }
 
@@ -310,21 +326,24 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Starts an array on this node, joining the nodes that already use it.
+   *
    * @param name the name of the array on this node
-   * @param devices the open members; the array takes ownership of them, and they are also closed if this method fails
+   * @param devices the open members; the array takes ownership of them, and they are also closed if
+   *     this method fails
    * @param coherence the coherence mode, which must be the same on all nodes that use the array
    * @param finder locates disks that other nodes add
-   * @throws IOException if the array cannot be started, for example because no slot is free; the message says why
+   * @throws IOException if the array cannot be started, for example because no slot is free; the
+   *     message says why
    */
   public ClusterArray assemble(
       String name,
       List<? extends BlockDevice> devices,
       ArrayOptions options,
-      Coherence coherence,
+      WriteCoherenceMode coherence,
       DiskFinder finder)
       throws IOException {
     return assemble(
-        name, devices, options, coherence, finder, new Start(InSyncWitness.NONE, false));
+        name, devices, options, coherence, finder, new Start(LocalInSyncRecordStore.NONE, false));
   }
 
   /**
@@ -335,7 +354,7 @@ public final class ClusterNode implements AutoCloseable {
       String name,
       List<? extends BlockDevice> devices,
       ArrayOptions options,
-      Coherence coherence,
+      WriteCoherenceMode coherence,
       DiskFinder finder,
       Start start)
       throws IOException {
@@ -357,7 +376,10 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The other nodes list this node as stopping until {@link #close} is called, and then treat its exit as a clean departure.
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The
+   * other nodes list this node as stopping until {@link #close} is called, and then treat its exit
+   * as a clean departure.
+   *
    * @throws IOException if an array or the membership was not stopped cleanly
    */
   public void shutdown() throws IOException {
@@ -427,16 +449,16 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Returns the late writes of this node's earlier incarnations. */
-  LateWrites late() {
+  PostLeaseWriteRegistry late() {
     return self.late();
   }
 
   /** Returns the identity under which this node records its ownership of arrays. */
   ClusterPort.Claimant claimant() {
-    ClaimOwner joined = owner.orElseThrow();
+    ArrayOwnerIdentity joined = owner.orElseThrow();
     return new ClusterPort.Claimant() {
       @Override
-      public ClaimOwner owner() {
+      public ArrayOwnerIdentity owner() {
         return joined;
       }
 
@@ -488,7 +510,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Halts this node. The node's I/O stops immediately, and the node leaves the cluster as if it had died.
+   * Halts this node. The node's I/O stops immediately, and the node leaves the cluster as if it had
+   * died.
    */
   void halt(String reason) {
     var _ = end(reason);
@@ -543,7 +566,8 @@ public final class ClusterNode implements AutoCloseable {
     }
 
     /**
-     * Schedules the fencing of the dead nodes while I/O is paused. On a disk that supports fencing, I/O resumes only after the disk has started to reject the dead nodes.
+     * Schedules the fencing of the dead nodes while I/O is paused. On a disk that supports fencing,
+     * I/O resumes only after the disk has started to reject the dead nodes.
      */
     @Override
     public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long told) {

@@ -5,16 +5,20 @@ import java.io.IOException;
 import java.util.UUID;
 
 /**
- * A callback that locates, on this host, a disk that another node is adding to an array. The callback may block, but the whole array waits in the meantime. If the disk is not found, the call is repeated after a delay.
+ * A callback that locates, on this host, a disk that another node is adding to an array. The
+ * callback may block, but the whole array waits in the meantime. If the disk is not found, the call
+ * is repeated after a delay.
  */
 @FunctionalInterface
 public interface DiskFinder {
 
   /**
    * A disk that is about to become a member. The disk already has the array's superblock.
+   *
    * @param array the name of the array on this node
    * @param device the UUID of the disk, as recorded in its superblock
-   * @param disk the name of the disk on the node that adds it, which may be meaningless on this host
+   * @param disk the name of the disk on the node that adds it, which may be meaningless on this
+   *     host
    */
   record Announcement(String array, UUID device, String disk) {}
 

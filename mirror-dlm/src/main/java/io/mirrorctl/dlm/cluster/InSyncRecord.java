@@ -15,24 +15,34 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * The cluster's record of which disks hold the current data of an array. Nothing is written to a failed disk, so the disk's own superblock cannot show that the disk is stale.
+ * The cluster's record of which disks hold the current data of an array. Nothing is written to a
+ * failed disk, so the disk's own superblock cannot show that the disk is stale.
  *
- * <p>The record itself may be out of date: earlier releases and Linux do not update it, and ZooKeeper may have been restored from a backup. The record therefore declares a disk stale only if the disk's event count shows that the disk has not been re-added since it was dropped. Because the record may be out of date, only {@link DegradedStartProof} can conclude that a disk is current.
- * @param dropped the disks that were in sync earlier, oldest first, each with the last event count at which it was in sync
+ * <p>The record itself may be out of date: earlier releases and Linux do not update it, and
+ * ZooKeeper may have been restored from a backup. The record therefore declares a disk stale only
+ * if the disk's event count shows that the disk has not been re-added since it was dropped. Because
+ * the record may be out of date, only {@link DegradedStartSafetyCheck} can conclude that a disk is
+ * current.
+ *
+ * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
+ *     at which it was in sync
  * @param since the event count at which the set of in-sync members last changed
- * @param seal the number of cluster joins that were missing from the {@link JoinLedger} when the record was last known to be complete; empty if the record may be incomplete
+ * @param seal the number of cluster joins that were missing from the {@link ClusterJoinCounter}
+ *     when the record was last known to be complete; empty if the record may be incomplete
  */
 record InSyncRecord(
     InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
   static final int MAX_DROPPED = 64;
 
   /**
-   * The maximum length of a stored disk name. Names appear only in messages, so long names are truncated to bound the record's size.
+   * The maximum length of a stored disk name. Names appear only in messages, so long names are
+   * truncated to bound the record's size.
    */
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * The number of events by which a current member can lag behind the record. A crash can leave a member one event behind the others, and a start is recorded one event ahead of the superblocks.
+   * The number of events by which a current member can lag behind the record. A crash can leave a
+   * member one event behind the others, and a start is recorded one event ahead of the superblocks.
    */
   private static final int MAX_LAG = 2;
 
@@ -63,7 +73,8 @@ record InSyncRecord(
   }
 
   /**
-   * Returns whether a node's copy of the record includes the most recent change of the in-sync members.
+   * Returns whether a node's copy of the record includes the most recent change of the in-sync
+   * members.
    */
   boolean isConfirmedBy(InSyncMembers copy) {
     return hasSameDisks(copy) && copy.events() >= since;
@@ -82,7 +93,10 @@ record InSyncRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. The record is ignored if no disk is missing and every recorded member is below the recorded event count. In that case, either the recorded start failed or the whole array was restored from a backup. No better disk exists, so the superblocks decide.
+   * Returns whether starting the array from these disks would serve stale data. The record is
+   * ignored if no disk is missing and every recorded member is below the recorded event count. In
+   * that case, either the recorded start failed or the whole array was restored from a backup. No
+   * better disk exists, so the superblocks decide.
    */
   boolean forbids(AvailableDisks disks) {
     boolean obsolete =
@@ -95,7 +109,9 @@ record InSyncRecord(
   }
 
   /**
-   * Returns whether a disk is stale, meaning that the array has continued without it although its own superblock says that it is in sync.
+   * Returns whether a disk is stale, meaning that the array has continued without it although its
+   * own superblock says that it is in sync.
+   *
    * @param membersMissing whether the available superblocks list members that are not available
    */
   boolean isStale(Superblock disk, boolean membersMissing) {
@@ -133,7 +149,10 @@ record InSyncRecord(
   }
 
   /**
-   * Parses a record. Later releases may append further lines with the key {@code extension}. This release ignores unknown extensions, and omits them when it replaces the record, because it cannot keep them up to date.
+   * Parses a record. Later releases may append further lines with the key {@code extension}. This
+   * release ignores unknown extensions, and omits them when it replaces the record, because it
+   * cannot keep them up to date.
+   *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */
   static InSyncRecord decode(String text) {

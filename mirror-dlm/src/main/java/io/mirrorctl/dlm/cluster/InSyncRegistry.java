@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.log.DlmLogger;
-import io.mirrorctl.dlm.record.PutOutcome;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.dlm.store.StoreException;
@@ -25,9 +25,11 @@ import java.util.function.UnaryOperator;
 /**
  * Stores the {@link InSyncRecord} of one array in ZooKeeper, and refuses starts from stale disks.
  *
- * <p>Callers either hold the array's token or are handling a message from the token's holder. The caller's ZooKeeper session has therefore seen every earlier update of the record.
+ * <p>Callers either hold the array's token or are handling a message from the token's holder. The
+ * caller's ZooKeeper session has therefore seen every earlier update of the record.
  *
- * <p>Threading: any thread except the event loop. All methods block while ZooKeeper is unreachable, and fail when the session ends.
+ * <p>Threading: any thread except the event loop. All methods block while ZooKeeper is unreachable,
+ * and fail when the session ends.
  */
 final class InSyncRegistry {
   private static final System.Logger LOG = DlmLogger.of(InSyncRegistry.class);
@@ -79,7 +81,7 @@ final class InSyncRegistry {
   }
 
   private void requireProof(AvailableDisks disks) throws IOException {
-    Set<UUID> current = new DegradedStartProof(node, array, start.witness()).currentDisks();
+    Set<UUID> current = new DegradedStartSafetyCheck(node, array, start.witness()).currentDisks();
     for (Map.Entry<String, Superblock> disk : disks.inSync().entrySet()) {
       if (!current.contains(disk.getValue().deviceUuid())) {
         throw ArrayException.refused(
@@ -94,18 +96,21 @@ final class InSyncRegistry {
   }
 
   /**
-   * Records the members with which this node starts the array. The record is also marked as complete (sealed) if every node in the cluster runs a release that maintains it. The caller must hold the array's token.
+   * Records the members with which this node starts the array. The record is also marked as
+   * complete (sealed) if every node in the cluster runs a release that maintains it. The caller
+   * must hold the array's token.
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
-    OptionalLong uncounted = new JoinLedger(node).read().uncounted();
+    OptionalLong uncounted = new ClusterJoinCounter(node).read().uncounted();
     if (uncounted.isPresent()) {
       replace(known -> known.map(record -> record.withSeal(uncounted)));
     }
   }
 
   /**
-   * Marks the record as possibly incomplete until the next start. The caller does not need the array's token.
+   * Marks the record as possibly incomplete until the next start. The caller does not need the
+   * array's token.
    */
   void unseal() throws IOException {
     replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
@@ -120,7 +125,8 @@ final class InSyncRegistry {
   }
 
   /**
-   * Records a membership change that another node has made, unless the record already has the same or a higher event count.
+   * Records a membership change that another node has made, unless the record already has the same
+   * or a higher event count.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {
     update(members, known -> known.members().events() >= members.events());
@@ -138,7 +144,7 @@ final class InSyncRegistry {
   }
 
   private void replace(UnaryOperator<Optional<InSyncRecord>> change) throws IOException {
-    PutOutcome outcome;
+    RecordUpdateResult outcome;
     do {
       Optional<SharedRecord> stored = read();
       Optional<InSyncRecord> known = stored.flatMap(this::decodeLeniently);
@@ -149,15 +155,17 @@ final class InSyncRegistry {
       InSyncRecord next = changed.orElseThrow();
       OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
       outcome = Await.done(records.put(key, next.encode(), version), "recording the in-sync disks");
-    } while (outcome instanceof PutOutcome.Outdated);
-    if (outcome instanceof PutOutcome.Over) {
+    } while (outcome instanceof RecordUpdateResult.Outdated);
+    if (outcome instanceof RecordUpdateResult.Over) {
       throw new IOException(
           "the in-sync disks cannot be recorded, because this node is no longer in the cluster");
     }
   }
 
   /**
-   * Decodes a record, and treats an unreadable record as missing. The unreadable record is replaced at the next update, because it would otherwise become outdated and mislead any release that can read it.
+   * Decodes a record, and treats an unreadable record as missing. The unreadable record is replaced
+   * at the next update, because it would otherwise become outdated and mislead any release that can
+   * read it.
    */
   private Optional<InSyncRecord> decodeLeniently(SharedRecord stored) {
     try {

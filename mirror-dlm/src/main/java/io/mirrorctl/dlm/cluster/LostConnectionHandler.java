@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -28,11 +28,17 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A handler that makes this node abandon the array within seconds when requests are waiting for a disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
+ * A handler that makes this node abandon the array within seconds when requests are waiting for a
+ * disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
  *
- * <p>Invariant P4: the waiting requests keep their ranges locked and are not answered until another node has made the disk server terminate this node's session. As a result, no request takes effect after it has been reported as failed.
+ * <p>Invariant P4: the waiting requests keep their ranges locked and are not answered until another
+ * node has made the disk server terminate this node's session. As a result, no request takes effect
+ * after it has been reported as failed.
  *
- * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed. In three cases the session cannot be terminated early: the server's name is unknown on this node, the server or a node runs an earlier release, or the node that holds the token is waiting for the blocked requests. The requests then wait until the member counts as unresponsive.
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed. In
+ * three cases the session cannot be terminated early: the server's name is unknown on this node,
+ * the server or a node runs an earlier release, or the node that holds the token is waiting for the
+ * blocked requests. The requests then wait until the member counts as unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -40,7 +46,8 @@ final class LostConnectionHandler {
   private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
 
   /**
-   * The refusal reason that a node returns for a {@link Cut} message to signal that it has terminated the session.
+   * The refusal reason that a node returns for a {@link Cut} message to signal that it has
+   * terminated the session.
    */
   private static final String CUT = "cut";
 
@@ -48,14 +55,16 @@ final class LostConnectionHandler {
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * A disk server session that has been terminated, and the slot of a node that can still reach that disk.
+   * A disk server session that has been terminated, and the slot of a node that can still reach
+   * that disk.
    */
-  private record Confirmed(int number, RemoteSessions sessions, LostSession session, int slot) {}
+  private record Confirmed(
+      int number, LostSessionRecovery sessions, LostSession session, int slot) {}
 
   private final SlotLocks slots;
-  private final ArrayToken token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
-  private final DiskPaths paths;
+  private final DiskPathFailureCheck paths;
   private final Store store;
   private final Env env;
   private final AtomicBoolean busy = new AtomicBoolean();
@@ -63,9 +72,9 @@ final class LostConnectionHandler {
 
   LostConnectionHandler(
       SlotLocks slots,
-      ArrayToken token,
+      ArrayTokenLock token,
       ArrayMessageHandler inbox,
-      DiskPaths paths,
+      DiskPathFailureCheck paths,
       Store store,
       Env env) {
     this.slots = slots;
@@ -77,10 +86,11 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Terminates the disk server session that another node has lost, and returns the reply to that node. Blocks for at most a few seconds.
+   * Terminates the disk server session that another node has lost, and returns the reply to that
+   * node. Blocks for at most a few seconds.
    */
-  static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
-    Optional<RemoteSessions> sessions = array.sessions(cut.number());
+  static Answer answer(Cut cut, ArrayControl array, DiskPathFailureCheck paths) {
+    Optional<LostSessionRecovery> sessions = array.sessions(cut.number());
     if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
       // The requesting node may be the only one that can reach all data.
       return new Answer.Accepted();
@@ -100,7 +110,7 @@ final class LostConnectionHandler {
 
   private static Set<Integer> lostHere(ArrayControl array) {
     return array.receiving().stream()
-        .filter(number -> array.sessions(number).flatMap(RemoteSessions::lost).isPresent())
+        .filter(number -> array.sessions(number).flatMap(LostSessionRecovery::lost).isPresent())
         .collect(toImmutableSet());
   }
 
@@ -121,7 +131,7 @@ final class LostConnectionHandler {
   }
 
   private void probe(int number, Runnable confirmed) {
-    try (ArrayToken.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       boolean inUse =
           inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
@@ -137,7 +147,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate this node's lost disk server sessions, unless they have just been asked. Returns immediately.
+   * Asks the other nodes to terminate this node's lost disk server sessions, unless they have just
+   * been asked. Returns immediately.
    */
   void check() {
     if (paths.areChecked() && busy.compareAndSet(false, true)) {
@@ -158,7 +169,7 @@ final class LostConnectionHandler {
   }
 
   private void askWithToken() throws IOException {
-    try (ArrayToken.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       Optional<ArrayControl> array = inbox.control();
       if (array.isPresent() && array.get().withAbandonedWrites().isEmpty() && allKnowCut()) {
@@ -168,7 +179,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Returns whether all other nodes understand the Cut message. This matters because a node halts if it has to redeliver a dead sender's message and cannot read the message.
+   * Returns whether all other nodes understand the Cut message. This matters because a node halts
+   * if it has to redeliver a dead sender's message and cannot read the message.
    */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
@@ -180,14 +192,15 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an empty list if this node would still have to wait for some member while abandoning the array.
+   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
+   * empty list if this node would still have to wait for some member while abandoning the array.
    */
-  private static List<Confirmed> cutAll(ArrayToken.Held held, ArrayControl array)
+  private static List<Confirmed> cutAll(ArrayTokenLock.Held held, ArrayControl array)
       throws IOException {
     List<Confirmed> all = new ArrayList<>();
     for (int number : array.receiving()) {
-      Optional<RemoteSessions> sessions = array.sessions(number);
-      Optional<LostSession> lost = sessions.flatMap(RemoteSessions::lost);
+      Optional<LostSessionRecovery> sessions = array.sessions(number);
+      Optional<LostSession> lost = sessions.flatMap(LostSessionRecovery::lost);
       if (lost.isPresent()) {
         Optional<Delivery.Refused> cut =
             held.propose(new Cut(number, lost.get())).filter(one -> one.reason().equals(CUT));
@@ -211,7 +224,7 @@ final class LostConnectionHandler {
     }
     abandoned.ifPresent(one ->
         paths.lose(
-            new DiskPaths.Loss(
+            new DiskPathFailureCheck.Loss(
                 Optional.of(one.number()),
                 Optional.of(one.slot()),
                 "there is no connection to its server")));

@@ -16,7 +16,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.Delivery;
-import io.mirrorctl.dlm.message.MemberReport;
+import io.mirrorctl.dlm.message.MemberFailureReport;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -30,17 +30,21 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * Coordinates changes to the set of members, so that each change takes effect on all nodes or on none. The phases are hold (pause I/O), settle and resume (docs/protocols/array.md, A change of members). A node that starts a change and cannot finish it halts; the other nodes treat the halt as a death and recover the unfinished change.
+ * Coordinates changes to the set of members, so that each change takes effect on all nodes or on
+ * none. The phases are hold (pause I/O), settle and resume (docs/protocols/array.md, A change of
+ * members). A node that starts a change and cannot finish it halts; the other nodes treat the halt
+ * as a death and recover the unfinished change.
  */
 final class MemberChangeCoordinator {
   /**
-   * The timeout for member I/O during a change of members, which equals the time that other nodes have to reply. The timeout prevents a node whose I/O hangs from keeping the token.
+   * The timeout for member I/O during a change of members, which equals the time that other nodes
+   * have to reply. The timeout prevents a node whose I/O hangs from keeping the token.
    */
   private static final Duration LIMIT = ArrayJoin.ANSWER_LIMIT;
 
-  private final ArrayToken token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
-  private final DiskPaths paths;
+  private final DiskPathFailureCheck paths;
   private final InSyncRegistry registry;
   private final Env env;
   private final Consumer<String> halt;
@@ -51,9 +55,9 @@ final class MemberChangeCoordinator {
    * @param halt halts this node immediately
    */
   MemberChangeCoordinator(
-      ArrayToken token,
+      ArrayTokenLock token,
       ArrayMessageHandler inbox,
-      DiskPaths paths,
+      DiskPathFailureCheck paths,
       InSyncRegistry registry,
       Env env,
       Consumer<String> halt) {
@@ -70,7 +74,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs a task, and halts the node if the task times out. Only this node's own member I/O may delay the task.
+   * Runs a task, and halts the node if the task times out. Only this node's own member I/O may
+   * delay the task.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
     Future<?> limit =
@@ -112,7 +117,7 @@ final class MemberChangeCoordinator {
   }
 
   private void transactWithToken(SetChange change) throws IOException {
-    try (ArrayToken.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       prepare(held);
       boolean made = false;
       while (!made && !change.isDone() && isPossible(held, change)) {
@@ -129,7 +134,7 @@ final class MemberChangeCoordinator {
    * Prepares a change: checks that this node still uses the array, and recovers any change that a
    * dead node left unfinished.
    */
-  private void prepare(ArrayToken.Held held) throws IOException {
+  private void prepare(ArrayTokenLock.Held held) throws IOException {
     paths.checkNotLost();
     if (inbox.control().isPresent()) {
       settle(held);
@@ -140,7 +145,7 @@ final class MemberChangeCoordinator {
    * Returns whether all nodes can access the incoming disks and agree to remove the departing
    * members.
    */
-  private boolean isPossible(ArrayToken.Held held, SetChange change) throws IOException {
+  private boolean isPossible(ArrayTokenLock.Held held, SetChange change) throws IOException {
     List<Incoming> incoming =
         withTimeout("probing an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
@@ -169,7 +174,7 @@ final class MemberChangeCoordinator {
   }
 
   /** Returns whether all nodes can resize the array. */
-  private static boolean isPossible(ArrayToken.Held held, SetChange change, BitmapGeometry next)
+  private static boolean isPossible(ArrayTokenLock.Held held, SetChange change, BitmapGeometry next)
       throws IOException {
     Optional<Delivery.Refused> refused =
         held.propose(new BitmapResize(next.syncSizeSectors(), next.chunkSectors()));
@@ -186,7 +191,7 @@ final class MemberChangeCoordinator {
     return false;
   }
 
-  private static Optional<Delivery.Refused> announce(ArrayToken.Held held, Incoming member)
+  private static Optional<Delivery.Refused> announce(ArrayTokenLock.Held held, Incoming member)
       throws IOException {
     for (DiskName part : DiskName.of(member.disk())) {
       Optional<Delivery.Refused> refused = held.propose(part);
@@ -197,20 +202,19 @@ final class MemberChangeCoordinator {
     return held.propose(new NewDisk(member.device(), member.number()));
   }
 
-  /**
-   * Runs a task while holding the token. A timeout applies, because the task may perform I/O.
-   */
+  /** Runs a task while holding the token. A timeout applies, because the task may perform I/O. */
   void exclusively(Work work) throws IOException {
-    try (ArrayToken.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       prepare(held);
       runWithTimeout("writing to an incoming disk", work);
     }
   }
 
   /**
-   * Performs the change of members. Returns false if another member has failed in the meantime and the other nodes have not yet been asked about that member.
+   * Performs the change of members. Returns false if another member has failed in the meantime and
+   * the other nodes have not yet been asked about that member.
    */
-  private boolean apply(ArrayToken.Held held, SetChange change) throws IOException {
+  private boolean apply(ArrayTokenLock.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
       change.resume();
@@ -239,7 +243,7 @@ final class MemberChangeCoordinator {
         failing.isEmpty() ? other : Change.FAILED, events, ArrayMessageHandler.bits(failing));
   }
 
-  private static void applyReport(SetChange change, MemberReport told) {
+  private static void applyReport(SetChange change, MemberFailureReport told) {
     if (!told.failing().isEmpty()) {
       change.alsoFailing(ArrayMessageHandler.set(told.failing()));
     }
@@ -249,24 +253,27 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on the other nodes and returns when they have no requests in flight. A node that reports an unresponsive member may still have requests in flight to that member. Such a node is asked again, because the member may have to stay in the array.
+   * Pauses I/O on the other nodes and returns when they have no requests in flight. A node that
+   * reports an unresponsive member may still have requests in flight to that member. Such a node is
+   * asked again, because the member may have to stay in the array.
    */
   private static void holdOthers(
-      ArrayToken.Held held, Supplier<Hold> message, Consumer<MemberReport> listener)
+      ArrayTokenLock.Held held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
       throws IOException {
     var known = new HashSet<Integer>();
     boolean news = true;
     while (news) {
-      MemberReport told = held.send(message.get());
+      MemberFailureReport told = held.send(message.get());
       listener.accept(told);
       news = known.addAll(ArrayMessageHandler.set(told.failing()));
     }
   }
 
   /**
-   * Agrees on the set of members with the other nodes. If the members to be failed turn out to be the last in-sync members, they stay in the array, and all nodes must wait for them to respond.
+   * Agrees on the set of members with the other nodes. If the members to be failed turn out to be
+   * the last in-sync members, they stay in the array, and all nodes must wait for them to respond.
    */
-  private Committed agree(ArrayToken.Held held, ArrayControl array, Set<Integer> failing)
+  private Committed agree(ArrayTokenLock.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
     var _ = hold(array, failing, true);
     Optional<Committed> agreed = withTimeout("agreeing on the members", () -> array.agree(failing));
@@ -280,26 +287,29 @@ final class MemberChangeCoordinator {
     return agree(held, array, Set.of());
   }
 
-  /**
-   * Pauses I/O on this node and returns the additional members that have failed on this node.
-   */
+  /** Pauses I/O on this node and returns the additional members that have failed on this node. */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
     return withTimeout("holding I/O", () -> array.hold(failing, again).failing());
   }
 
   /**
-   * Returns the given members if the array can run without them. Otherwise returns an empty set, so that the nodes keep waiting for those members.
+   * Returns the given members if the array can run without them. Otherwise returns an empty set, so
+   * that the nodes keep waiting for those members.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
   }
 
   /**
-   * Records the change of members in ZooKeeper, has all nodes adopt it, and then finalizes the superblocks. I/O is paused, so no write is acknowledged before the cluster knows which disks lack that write.
+   * Records the change of members in ZooKeeper, has all nodes adopt it, and then finalizes the
+   * superblocks. I/O is paused, so no write is acknowledged before the cluster knows which disks
+   * lack that write.
+   *
    * @return the final event count of the superblocks
    */
-  private long publish(ArrayToken.Held held, Committed first, Task<Optional<Committed>> conclude)
+  private long publish(
+      ArrayTokenLock.Held held, Committed first, Task<Optional<Committed>> conclude)
       throws IOException {
     Committed told = first;
     Optional<Committed> next = Optional.of(first);
@@ -312,10 +322,8 @@ final class MemberChangeCoordinator {
     return told.events();
   }
 
-  /**
-   * Recovers a change of members that a dead node left unfinished, if there is one.
-   */
-  void settleIfInterrupted(ArrayToken.Held held) throws IOException {
+  /** Recovers a change of members that a dead node left unfinished, if there is one. */
+  void settleIfInterrupted(ArrayTokenLock.Held held) throws IOException {
     ReentrantLock alone = held.changing();
     alone.lock();
     try {
@@ -325,7 +333,7 @@ final class MemberChangeCoordinator {
     }
   }
 
-  private void settle(ArrayToken.Held held) throws IOException {
+  private void settle(ArrayTokenLock.Held held) throws IOException {
     if (!held.interrupted()) {
       return;
     }

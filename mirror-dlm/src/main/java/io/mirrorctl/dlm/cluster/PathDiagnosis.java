@@ -16,7 +16,10 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Determines why no in-sync member could execute a client's request on this node. If this node has lost its paths to the disks, the node abandons the array. If requests to the members hang on this node, the array cannot be abandoned until all requests have returned, and the node halts after 35 s.
+ * Determines why no in-sync member could execute a client's request on this node. If this node has
+ * lost its paths to the disks, the node abandons the array. If requests to the members hang on this
+ * node, the array cannot be abandoned until all requests have returned, and the node halts after 35
+ * s.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -27,7 +30,8 @@ final class PathDiagnosis {
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);
 
   /**
-   * The timeout for the reply of the other nodes. The reply can take long if a node is dead and not fenced yet.
+   * The timeout for the reply of the other nodes. The reply can take long if a node is dead and not
+   * fenced yet.
    */
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
@@ -36,9 +40,9 @@ final class PathDiagnosis {
   private static final Reachability REACHED_IMMEDIATELY = new Reachability.Reached(true);
 
   private final SlotLocks slots;
-  private final ArrayToken token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
-  private final DiskPaths paths;
+  private final DiskPathFailureCheck paths;
   private final Env env;
 
   /** The probe that has not started yet. Guarded by this. */
@@ -47,9 +51,7 @@ final class PathDiagnosis {
   /** Whether a probe is in progress. Guarded by this. */
   private boolean busy;
 
-  /**
-   * The cached {@link Outlook} for requests that fail now, if it is known. Guarded by this.
-   */
+  /** The cached {@link Outlook} for requests that fail now, if it is known. Guarded by this. */
   private Optional<Outlook> known = Optional.empty();
 
   /**
@@ -62,7 +64,11 @@ final class PathDiagnosis {
   private long repeatedLast;
 
   PathDiagnosis(
-      SlotLocks slots, ArrayToken token, ArrayMessageHandler inbox, DiskPaths paths, Env env) {
+      SlotLocks slots,
+      ArrayTokenLock token,
+      ArrayMessageHandler inbox,
+      DiskPathFailureCheck paths,
+      Env env) {
     this.slots = slots;
     this.token = token;
     this.inbox = inbox;
@@ -76,9 +82,7 @@ final class PathDiagnosis {
     return paths.isLost();
   }
 
-  /**
-   * Determines which nodes may be able to execute the requests that failed before this call.
-   */
+  /** Determines which nodes may be able to execute the requests that failed before this call. */
   CompletableFuture<Outlook> diagnose() {
     if (!paths.areChecked() || isLost()) {
       return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
@@ -107,7 +111,8 @@ final class PathDiagnosis {
   }
 
   /**
-   * Lets further callers receive {@link Outlook#AGAIN} immediately while the reply of the other nodes is overdue.
+   * Lets further callers receive {@link Outlook#AGAIN} immediately while the reply of the other
+   * nodes is overdue.
    */
   private synchronized void overdue() {
     if (busy) {
@@ -179,7 +184,7 @@ final class PathDiagnosis {
     if (away.isEmpty()) {
       return Optional.empty();
     }
-    Set<Integer> unreached = DiskPaths.unreached(found);
+    Set<Integer> unreached = DiskPathFailureCheck.unreached(found);
     Set<Integer> gone =
         unreached.isEmpty() || slots.members().isEmpty() ? unreached : reachedByNobody(unreached);
     if (!array.get().canDoWithout(gone)) {
@@ -190,7 +195,10 @@ final class PathDiagnosis {
   }
 
   /**
-   * Returns whether clients should retry requests that failed during a brief disk outage. Retries are allowed for only a minute, because a request that itself causes the outage would otherwise be retried forever. A failure that occurs a minute after the last retry is assumed to have a different cause.
+   * Returns whether clients should retry requests that failed during a brief disk outage. Retries
+   * are allowed for only a minute, because a request that itself causes the outage would otherwise
+   * be retried forever. A failure that occurs a minute after the last retry is assumed to have a
+   * different cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -206,10 +214,12 @@ final class PathDiagnosis {
 
   /**
    * Asks the other nodes, and returns the members that no node can reach.
-   * @param unreached the members that this node cannot reach, which are returned if no other nodes remain
+   *
+   * @param unreached the members that this node cannot reach, which are returned if no other nodes
+   *     remain
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
-    try (ArrayToken.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
     }
   }
@@ -218,20 +228,21 @@ final class PathDiagnosis {
    * The assessment of which nodes may be able to execute a request that has failed on this node.
    */
   enum Outlook {
-    /**
-     * No node can execute the request, because the disks have responded and rejected it.
-     */
+    /** No node can execute the request, because the disks have responded and rejected it. */
     NOBODY,
     /**
-     * Any node can execute the request once the disks are back. No disk with all the data is currently reachable.
+     * Any node can execute the request once the disks are back. No disk with all the data is
+     * currently reachable.
      */
     LATER,
     /**
-     * This node or another node may execute the request if it is retried. The paths were lost briefly, or the cause could not be determined.
+     * This node or another node may execute the request if it is retried. The paths were lost
+     * briefly, or the cause could not be determined.
      */
     AGAIN,
     /**
-     * Another node can execute the request, because that node continues to use the array while this node does not.
+     * Another node can execute the request, because that node continues to use the array while this
+     * node does not.
      */
     ELSEWHERE
   }

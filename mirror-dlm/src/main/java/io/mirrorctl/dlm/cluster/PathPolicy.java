@@ -6,8 +6,11 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * The policy for what a node does when a member of a clustered array fails on that node (docs/protocols/array.md, A lost path).
- * @param leaves whether the other nodes are asked; if one of them can reach the member, this node stops using the array instead of failing the member for all nodes
+ * The policy for what a node does when a member of a clustered array fails on that node
+ * (docs/protocols/array.md, A lost path).
+ *
+ * @param leaves whether the other nodes are asked; if one of them can reach the member, this node
+ *     stops using the array instead of failing the member for all nodes
  * @param limit how long a node tries to reach a member before reporting the member as unreachable
  */
 public record PathPolicy(boolean leaves, Duration limit) {

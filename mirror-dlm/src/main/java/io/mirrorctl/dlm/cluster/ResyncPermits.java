@@ -25,7 +25,11 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The permits that make this node the only node that copies data between members, and through which it announces the ranges that it copies (docs/protocols/array.md, Copying). A resync holds the lock {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When the resyncing node's lock blocks a request for EX, that node therefore knows that a repair is waiting.
+ * The permits that make this node the only node that copies data between members, and through which
+ * it announces the ranges that it copies (docs/protocols/array.md, Copying). A resync holds the
+ * lock {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When
+ * the resyncing node's lock blocks a request for EX, that node therefore knows that a repair is
+ * waiting.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -34,7 +38,8 @@ final class ResyncPermits {
   static final String RESOURCE = "resync";
 
   /**
-   * The maximum size of a resync window. The limit is 1 GiB, so that one granule of the window's mask covers at most 4 MiB.
+   * The maximum size of a resync window. The limit is 1 GiB, so that one granule of the window's
+   * mask covers at most 4 MiB.
    */
   private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
@@ -47,8 +52,8 @@ final class ResyncPermits {
     private LockRequest request() {
       return switch (this) {
         case RESYNC -> LockRequest.to(LockMode.PW);
-        case CHECK -> LockRequest.to(LockMode.PW).noting(Copier.CHECKS);
-        case FILL -> LockRequest.to(LockMode.PW).noting(Copier.FILLS);
+        case CHECK -> LockRequest.to(LockMode.PW).noting(ResyncOwner.CHECKS);
+        case FILL -> LockRequest.to(LockMode.PW).noting(ResyncOwner.FILLS);
         case REPAIR -> LockRequest.to(LockMode.EX);
       };
     }
@@ -59,7 +64,8 @@ final class ResyncPermits {
   private final Lock lock;
 
   /**
-   * The initial conversion of the lock to NL. Once the lock is held in NL, all later requests are conversions, which are served in order and before new requests.
+   * The initial conversion of the lock to NL. Once the lock is held in NL, all later requests are
+   * conversions, which are served in order and before new requests.
    */
   private final CompletableFuture<LockOutcome> first;
 
@@ -141,7 +147,8 @@ final class ResyncPermits {
   }
 
   /**
-   * Claims the right to request the cluster lock, which only one thread of this node has at a time. The caller must hold {@link #local}.
+   * Claims the right to request the cluster lock, which only one thread of this node has at a time.
+   * The caller must hold {@link #local}.
    */
   private void take() throws IOException {
     if (stopped) {
@@ -223,12 +230,13 @@ final class ResyncPermits {
     LockOutcome _ = Await.done(lock.convert(LockMode.NL), "releasing the resync lock");
   }
 
-  private void tell(ClusterMessage message) throws IOException {
-    var _ = ArrayToken.answers(message, channel.send(message).outcome());
+  private void broadcast(ClusterMessage message) throws IOException {
+    var _ = ArrayTokenLock.answers(message, channel.send(message).outcome());
   }
 
   /**
-   * A granted permit to copy. The permit is used by one thread at a time, and is closed when no announcement is in progress.
+   * A granted permit to copy. The permit is used by one thread at a time, and is closed when no
+   * announcement is in progress.
    */
   private final class Turn implements Permit {
     private final Kind kind;
@@ -246,14 +254,14 @@ final class ResyncPermits {
         return;
       }
       announced = true;
-      slots.tell(new SlotBlock(true, windows.stream().map(Window::range).toList()));
-      tell(new Resyncing(ResyncWindows.of(windows)));
+      slots.publish(new SlotLockValue(true, windows.stream().map(Window::range).toList()));
+      broadcast(new Resyncing(ResyncWindows.of(windows)));
     }
 
     private void finish() throws IOException {
       if (announced) {
-        slots.tell(new SlotBlock(true, List.of()));
-        tell(new ResyncFinished());
+        slots.publish(new SlotLockValue(true, List.of()));
+        broadcast(new ResyncFinished());
         announced = false;
       }
     }

@@ -21,21 +21,25 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it is a member. The lock's value block shows whether that node uses the array and which ranges it is copying.
+ * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it is
+ * a member. The lock's value block shows whether that node uses the array and which ranges it is
+ * copying.
  *
- * <p>Threading: may be called from any thread except the event loop. The methods that throw checked exceptions block.
+ * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
+ * exceptions block.
  */
-final class SlotLocks implements ArrayToken.Others {
+final class SlotLocks implements ArrayTokenLock.Others {
   private final Lockspace lockspace;
   private final Map<Integer, Lock> locks = new HashMap<>();
   private volatile Snapshot seen = new Snapshot(Map.of(), Set.of());
 
   /**
    * The state of the other nodes' slots.
+   *
    * @param blocks the value blocks of the occupied slots
    * @param unknown the slots of dead nodes, whose resync windows are unknown
    */
-  record Snapshot(Map<Integer, SlotBlock> blocks, Set<Integer> unknown) {
+  record Snapshot(Map<Integer, SlotLockValue> blocks, Set<Integer> unknown) {
     /** Returns the slots of the nodes that have the array in use. */
     Set<Integer> active() {
       var active = new TreeSet<Integer>();
@@ -54,7 +58,7 @@ final class SlotLocks implements ArrayToken.Others {
 
   private Lock lock(int slot) {
     synchronized (locks) {
-      return locks.computeIfAbsent(slot, s -> lockspace.lock(SlotBlock.resource(s)));
+      return locks.computeIfAbsent(slot, s -> lockspace.lock(SlotLockValue.resource(s)));
     }
   }
 
@@ -110,7 +114,7 @@ final class SlotLocks implements ArrayToken.Others {
     for (int slot : slots) {
       reads.put(slot, lock(slot).read());
     }
-    var blocks = new TreeMap<Integer, SlotBlock>();
+    var blocks = new TreeMap<Integer, SlotLockValue>();
     var unknown = new TreeSet<Integer>();
     for (Entry<Integer, CompletableFuture<ValueBlock>> read : reads.entrySet()) {
       int slot = read.getKey();
@@ -124,9 +128,9 @@ final class SlotLocks implements ArrayToken.Others {
     return new Snapshot(blocks, unknown);
   }
 
-  private static SlotBlock decode(int slot, ValueBlock value) throws IOException {
+  private static SlotLockValue decode(int slot, ValueBlock value) throws IOException {
     try {
-      return SlotBlock.decode(value.content());
+      return SlotLockValue.decode(value.content());
     } catch (IllegalArgumentException e) {
       throw new IOException(
           "the state of the node of slot %d cannot be read (%s): that node runs another version"
@@ -140,11 +144,11 @@ final class SlotLocks implements ArrayToken.Others {
    */
   void takeOwn() throws IOException {
     convertOwn(LockRequest.to(LockMode.PW));
-    tell(SlotBlock.EMPTY);
+    publish(SlotLockValue.EMPTY);
   }
 
   /** Records what this node is doing in the value block of its slot. */
-  void tell(SlotBlock block) throws IOException {
+  void publish(SlotLockValue block) throws IOException {
     convertOwn(LockRequest.to(LockMode.PW).writing(block.encode()));
   }
 

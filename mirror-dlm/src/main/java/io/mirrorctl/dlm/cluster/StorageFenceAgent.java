@@ -50,7 +50,9 @@ final class StorageFenceAgent implements FenceAgent {
   }
 
   /**
-   * Handles the death of a node, regardless of which node reported the death. Each disk connection of this node either fences the dead node too, or records that the fence is still pending. Returns immediately.
+   * Handles the death of a node, regardless of which node reported the death. Each disk connection
+   * of this node either fences the dead node too, or records that the fence is still pending.
+   * Returns immediately.
    */
   void died(Incarnation victim) {
     try {

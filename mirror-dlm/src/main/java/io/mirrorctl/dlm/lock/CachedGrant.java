@@ -6,13 +6,19 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. While the cache is open, the stored lock record shows this node in EX and no waiters. Any thread may then acquire and release the lock locally. To the other nodes, the lock appears to be held continuously.
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. While
+ * the cache is open, the stored lock record shows this node in EX and no waiters. Any thread may
+ * then acquire and release the lock locally. To the other nodes, the lock appears to be held
+ * continuously.
  *
- * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other methods run on the event loop. The lock's mode changes outside the event loop only while the cache is open.
+ * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
+ * methods run on the event loop. The lock's mode changes outside the event loop only while the
+ * cache is open.
  */
 final class CachedGrant {
   /**
-   * The maximum time between releasing and reacquiring a lock that makes the lock eligible for caching at its next release.
+   * The maximum time between releasing and reacquiring a lock that makes the lock eligible for
+   * caching at its next release.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
@@ -25,19 +31,22 @@ final class CachedGrant {
   private long request;
 
   /**
-   * The version of the lock record in which this node released EX. {@code releasedMillis} holds the time of the release.
+   * The version of the lock record in which this node released EX. {@code releasedMillis} holds the
+   * time of the release.
    */
   private long releasedVersion = NEVER;
 
   private long releasedMillis;
 
   /**
-   * The version of the lock record after this node last obtained a grant or returned a cached grant.
+   * The version of the lock record after this node last obtained a grant or returned a cached
+   * grant.
    */
   private long version = NEVER;
 
   /**
-   * The version of the lock record after this node's last commit. The version is recorded only if the commit's response arrived and the commit granted nothing to other nodes.
+   * The version of the lock record after this node's last commit. The version is recorded only if
+   * the commit's response arrived and the commit granted nothing to other nodes.
    */
   private long written = NEVER;
 
@@ -56,7 +65,8 @@ final class CachedGrant {
   }
 
   /**
-   * Acquires or releases the lock locally. Returns empty if the request requires a change of the stored lock record.
+   * Acquires or releases the lock locally. Returns empty if the request requires a change of the
+   * stored lock record.
    */
   synchronized Optional<Grant> convert(LockRequest asked) {
     if (!open || !isPlain(asked) || number >= lastNumber || !lock.hasLease()) {
@@ -78,7 +88,8 @@ final class CachedGrant {
   }
 
   /**
-   * Closes the cache because the next request will use the stored lock record. No local conversion is possible until that request has reached the event loop.
+   * Closes the cache because the next request will use the stored lock record. No local conversion
+   * is possible until that request has reached the event loop.
    */
   synchronized void leave() {
     left++;
@@ -96,7 +107,9 @@ final class CachedGrant {
 
   /**
    * Opens the cache, so that the lock can be acquired and released outside the event loop.
-   * @param last the highest grant number that a local grant may have; grants of other nodes will have higher numbers
+   *
+   * @param last the highest grant number that a local grant may have; grants of other nodes will
+   *     have higher numbers
    * @return whether any grant numbers remain for local grants
    */
   synchronized boolean open(long last, long ofGeneration, ValueBlock shown) {
@@ -116,8 +129,11 @@ final class CachedGrant {
 
   /**
    * Records that a request was granted and that the grant is about to be reported.
+   *
    * @param now the version of the lock record
-   * @return the grant to report. If no other node has changed the record since this node's last grant, the new grant number is the previous number plus one. The remaining numbers up to the record's own grant number are then available for local grants
+   * @return the grant to report. If no other node has changed the record since this node's last
+   *     grant, the new grant number is the previous number plus one. The remaining numbers up to
+   *     the record's own grant number are then available for local grants
    */
   synchronized Grant granted(long by, Grant grant, int now) {
     boolean byThisNode = now == written;
@@ -141,7 +157,7 @@ final class CachedGrant {
     boolean held = isExclusive(before);
     boolean holds = isExclusive(after);
     written = isAlone(after) ? made : NEVER;
-    again = holds && (held ? again : isSoon(made - 1));
+    again = holds && (held ? again : isWithinReuseWindow(made - 1));
     if (held && !holds) {
       releasedVersion = made;
       releasedMillis = lock.millis();
@@ -162,12 +178,13 @@ final class CachedGrant {
         .allMatch(entry -> entry.state().heldMode().orElse(LockMode.NL) == LockMode.NL);
   }
 
-  private boolean isSoon(int since) {
+  private boolean isWithinReuseWindow(int since) {
     return releasedVersion == since && lock.millis() - releasedMillis < REUSE_WINDOW.toMillis();
   }
 
   /**
-   * Returns whether this node is reacquiring, or has reacquired, a lock that it released recently and that no other node has held since.
+   * Returns whether this node is reacquiring, or has reacquired, a lock that it released recently
+   * and that no other node has held since.
    */
   boolean isReacquired() {
     return again;
@@ -175,14 +192,14 @@ final class CachedGrant {
 
   /** Returns whether {@link #isReacquired} would be true if EX were granted now. */
   boolean wouldBeReacquired(LockRecord record, int now) {
-    return isExclusive(record) ? again : isSoon(now);
+    return isExclusive(record) ? again : isWithinReuseWindow(now);
   }
 
   /**
    * Records that this node's commit has returned the cached grant, or has marked the lock as in
    * use.
    */
-  void gaveBack() {
+  void recordReturned() {
     releasedVersion = NEVER;
     version = written;
   }

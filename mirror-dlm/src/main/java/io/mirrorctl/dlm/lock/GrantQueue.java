@@ -37,7 +37,8 @@ final class GrantQueue {
   }
 
   /**
-   * The result of an operation: the new record and the outcome for the owner. If nothing changed, the record is the original object.
+   * The result of an operation: the new record and the outcome for the owner. If nothing changed,
+   * the record is the original object.
    */
   record Result(LockRecord record, Outcome outcome) {}
 
@@ -54,11 +55,13 @@ final class GrantQueue {
   }
 
   /**
-   * Applies an operation to a lock record. If the record already contains the operation's ID, nothing changes, and the outcome is derived from the record.
+   * Applies an operation to a lock record. If the record already contains the operation's ID,
+   * nothing changes, and the outcome is derived from the record.
+   *
    * @param request the operation's ID, which increases with every operation of the owner
    * @param millis the calendar time; informational
    */
-  static Result apply(LockRecord record, Owner owner, long request, LockOp op, long millis) {
+  static Result apply(LockRecord record, LockOwner owner, long request, LockOp op, long millis) {
     GrantQueue queue = new GrantQueue(record, millis);
     Optional<Entry> before = record.of(owner);
     Outcome outcome =
@@ -75,7 +78,7 @@ final class GrantQueue {
    * Returns the record without its dead owners. If a dead owner held PW or EX, the value block is
    * marked as invalid.
    */
-  static LockRecord purge(LockRecord record, Predicate<Owner> dead, long millis) {
+  static LockRecord purge(LockRecord record, Predicate<LockOwner> dead, long millis) {
     GrantQueue queue = new GrantQueue(record, millis);
     for (Entry entry : record.entries()) {
       if (dead.test(entry.owner())) {
@@ -90,7 +93,8 @@ final class GrantQueue {
   }
 
   /**
-   * Returns whether a conversion between the given modes writes the value block supplied with the request, according to the DLM's table.
+   * Returns whether a conversion between the given modes writes the value block supplied with the
+   * request, according to the DLM's table.
    */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
@@ -108,7 +112,7 @@ final class GrantQueue {
     return same ? record : new LockRecord(record.generation(), value, entries);
   }
 
-  private Outcome ask(Owner owner, Optional<Entry> before, long request, LockRequest asked) {
+  private Outcome ask(LockOwner owner, Optional<Entry> before, long request, LockRequest asked) {
     if (before.isPresent() && before.get().request() == request) {
       return before.get().state() instanceof Granted ? Outcome.GRANTED : Outcome.QUEUED;
     }
@@ -196,7 +200,7 @@ final class GrantQueue {
    * Returns whether the mode is compatible with the modes that all other owners hold, including
    * owners that are converting.
    */
-  private boolean isCompatibleWithOthers(LockMode wanted, Owner owner) {
+  private boolean isCompatibleWithOthers(LockMode wanted, LockOwner owner) {
     return entries.stream()
         .filter(entry -> !entry.owner().equals(owner))
         .flatMap(entry -> entry.state().heldMode().stream())
@@ -204,7 +208,8 @@ final class GrantQueue {
   }
 
   /**
-   * Returns whether the held mode blocks another owner's queued conversion. If so, the holder's own conversion would deadlock if it queued behind that conversion.
+   * Returns whether the held mode blocks another owner's queued conversion. If so, the holder's own
+   * conversion would deadlock if it queued behind that conversion.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

@@ -19,18 +19,19 @@ final class HeldLock implements Lock {
   private final LockspaceMember member;
   private final String resource;
   private final Optional<BlockingCallback> blocking;
-  private final CachedEntry<LockRecord> record;
+  private final CachedStoreEntry<LockRecord> record;
   private final OnDemandWatch watching;
   private final CachedGrant kept = new CachedGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
   /**
-   * The mode that this node is guaranteed to hold, whether or not the commit in flight has been applied.
+   * The mode that this node is guaranteed to hold, whether or not the commit in flight has been
+   * applied.
    */
   private volatile Optional<LockMode> guaranteedMode = Optional.empty();
 
   private Optional<LockMode> notifiedMode = Optional.empty();
-  private Optional<LockRun> run = Optional.empty();
+  private Optional<LockOperationBatch> run = Optional.empty();
   private final List<CompletableFuture<ValueBlock>> reads = new ArrayList<>();
   private boolean contended;
   private boolean givesBack;
@@ -42,7 +43,7 @@ final class HeldLock implements Lock {
     this.resource = resource;
     this.blocking = blocking;
     String path = member.paths().resource(resource);
-    record = new CachedEntry<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
+    record = new CachedStoreEntry<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
     watching = new OnDemandWatch(member, path, this::changed, this::watchIsInPlace);
   }
 
@@ -66,7 +67,7 @@ final class HeldLock implements Lock {
     return member.standing().hasLease();
   }
 
-  Owner owner() {
+  LockOwner owner() {
     return member.owner();
   }
 
@@ -99,7 +100,7 @@ final class HeldLock implements Lock {
 
   @Override
   public void cancel() {
-    member.onLoop(() -> run.ifPresent(LockRun::cancel));
+    member.onLoop(() -> run.ifPresent(LockOperationBatch::cancel));
   }
 
   @Override
@@ -163,7 +164,7 @@ final class HeldLock implements Lock {
         && granted.filter(GrantQueue::isWriting).isEmpty()) {
       done.completeExceptionally(
           new IllegalArgumentException(
-              "lock %s holds %s: a value block is written from PW or EX"
+              "lock %s is held in mode %s, but writing the value block requires PW or EX"
                   .formatted(resource, granted)));
     } else {
       unlocking = true;
@@ -172,12 +173,14 @@ final class HeldLock implements Lock {
           member
               .runs()
               .begin(
-                  List.of(new LockRun.Work(this, new LockOp.Unlock(value), member.runs().next()))),
+                  List.of(
+                      new LockOperationBatch.Work(
+                          this, new LockOp.Unlock(value), member.runs().next()))),
           outcome -> done.complete(outcome.last()));
     }
   }
 
-  CachedEntry<LockRecord> record() {
+  CachedStoreEntry<LockRecord> record() {
     return record;
   }
 
@@ -198,7 +201,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Returns the cached grant, which allows the lock to be converted locally, without the event loop.
+   * Returns the cached grant, which allows the lock to be converted locally, without the event
+   * loop.
    */
   CachedGrant kept() {
     return kept;
@@ -236,7 +240,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Sets whether a commit is in flight that gives back the cached grant, by writing the mode that is actually in use to the record.
+   * Sets whether a commit is in flight that gives back the cached grant, by writing the mode that
+   * is actually in use to the record.
    */
   void givesBack(boolean now) {
     givesBack = now;
@@ -260,12 +265,14 @@ final class HeldLock implements Lock {
     return blocking.isPresent();
   }
 
-  void begin(LockRun begun) {
+  void begin(LockOperationBatch begun) {
     run = Optional.of(begun);
   }
 
   /**
-   * Records that the given request was granted, so that this node treats the mode as held from now on.
+   * Records that the given request was granted, so that this node treats the mode as held from now
+   * on.
+   *
    * @return the grant to report
    */
   Grant holds(Grant grant, long request) {
@@ -276,7 +283,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Re-enables the blocking callback. Called when there are no waiters and the next grant will bypass the event loop.
+   * Re-enables the blocking callback. Called when there are no waiters and the next grant will
+   * bypass the event loop.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
@@ -289,7 +297,10 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Drops the watch on the lock record unless the watch is needed. A lock without a blocking callback needs a watch only while it is queued or while other owners may be waiting for it. In the second case, the watch tells the holder who is queued, so that the holder can release the lock in one commit. PW and EX have a single holder, so a change does not wake many nodes.
+   * Drops the watch on the lock record unless the watch is needed. A lock without a blocking
+   * callback needs a watch only while it is queued or while other owners may be waiting for it. In
+   * the second case, the watch tells the holder who is queued, so that the holder can release the
+   * lock in one commit. PW and EX have a single holder, so a change does not wake many nodes.
    */
   private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -318,9 +329,7 @@ final class HeldLock implements Lock {
     }
   }
 
-  /**
-   * Records that the {@link LockRun} that was using the lock has ended.
-   */
+  /** Records that the {@link LockOperationBatch} that was using the lock has ended. */
   void finish() {
     run = Optional.empty();
     guaranteedMode = unlocking ? Optional.empty() : granted;
@@ -352,7 +361,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Evaluates the cached record if it is current. If the cached record is outdated, rereads it when the change can affect this lock.
+   * Evaluates the cached record if it is current. If the cached record is outdated, rereads it when
+   * the change can affect this lock.
    */
   void follow() {
     if (isCommitting() || closed) {
@@ -393,7 +403,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Processes the cached record: completes a granted request, updates the lock cache and runs the blocking callback. Does nothing while grants are frozen.
+   * Processes the cached record: completes a granted request, updates the lock cache and runs the
+   * blocking callback. Does nothing while grants are frozen.
    */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !member.mayDeliver(record.content())) {

@@ -15,7 +15,8 @@ public sealed interface JoinOutcome {
   record Full(int members, int needTakeover) implements JoinOutcome {}
 
   /**
-   * A setting of this node differs from the same setting of the existing members. A value is empty if the setting is absent.
+   * A setting of this node differs from the same setting of the existing members. A value is empty
+   * if the setting is absent.
    */
   record Mismatch(String parameter, String ours, String theirs) implements JoinOutcome {}
 

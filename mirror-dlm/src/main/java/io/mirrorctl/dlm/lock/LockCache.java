@@ -9,7 +9,11 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The cache of locks that stay with this node after they are released, if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps showing EX, so no other node can acquire the lock. A node that wants a cached lock queues for it as for any held lock. This node then gives the lock back, by writing the mode that it actually uses to the record. This node also gives back a cached lock that it has not acquired for a while.
+ * The cache of locks that stay with this node after they are released, if caching was enabled
+ * ({@link Lockspace#keepLocks}). The record of a cached lock keeps showing EX, so no other node can
+ * acquire the lock. A node that wants a cached lock queues for it as for any held lock. This node
+ * then gives the lock back, by writing the mode that it actually uses to the record. This node also
+ * gives back a cached lock that it has not acquired for a while.
  */
 final class LockCache {
   /** The maximum number of cached locks, each of which costs a watch. */
@@ -36,7 +40,7 @@ final class LockCache {
 
   /** Returns whether the grant for the given request may be cached. */
   boolean mayKeep(HeldLock lock, LockRequest request) {
-    CachedEntry<LockRecord> record = lock.record();
+    CachedStoreEntry<LockRecord> record = lock.record();
     return begun
         && request.mode() == LockMode.EX
         && lock.kept().wouldBeReacquired(record.content(), record.version());
@@ -106,7 +110,8 @@ final class LockCache {
   }
 
   /**
-   * Returns whether another owner has queued a probe, which is a request whose only purpose is to learn whether the lock is in use.
+   * Returns whether another owner has queued a probe, which is a request whose only purpose is to
+   * learn whether the lock is in use.
    */
   private static boolean hasProbingWaiter(LockRecord record) {
     return record.entries().stream()
@@ -116,7 +121,10 @@ final class LockCache {
   }
 
   /**
-   * Returns whether the lock may be converted locally, without a commit. Local conversions are not allowed if the record has a value or a note. This rule ensures that other nodes always see a written value, that no note is missed, and that a value is never invalidated by the death of a node that has released the lock.
+   * Returns whether the lock may be converted locally, without a commit. Local conversions are not
+   * allowed if the record has a value or a note. This rule ensures that other nodes always see a
+   * written value, that no note is missed, and that a value is never invalidated by the death of a
+   * node that has released the lock.
    */
   private boolean mayOpen(HeldLock lock, LockRecord record) {
     boolean plain =
@@ -141,9 +149,7 @@ final class LockCache {
     }
   }
 
-  /**
-   * Gives back the cached locks that have not been used for a while.
-   */
+  /** Gives back the cached locks that have not been used for a while. */
   private void evictIdleLocks() {
     timer = Optional.empty();
     for (HeldLock lock : List.copyOf(kept)) {
@@ -167,9 +173,9 @@ final class LockCache {
   }
 
   private void commit() {
-    List<LockRun.Work> works = new ArrayList<>();
+    List<LockOperationBatch.Work> works = new ArrayList<>();
     for (HeldLock lock : List.copyOf(due)) {
-      if (works.size() < LockRun.MAX_RECORDS_PER_COMMIT) {
+      if (works.size() < LockOperationBatch.MAX_RECORDS_PER_COMMIT) {
         due.remove(lock);
         lock.kept().close();
         if (member.isWorking()
@@ -177,7 +183,7 @@ final class LockCache {
             && lock.kept().isIn(lock.record().content())) {
           LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;
           var ask = new LockOp.Acquire(LockRequest.to(inUse));
-          works.add(new LockRun.Work(lock, ask, member.runs().next()));
+          works.add(new LockOperationBatch.Work(lock, ask, member.runs().next()));
         }
       }
     }
@@ -192,7 +198,7 @@ final class LockCache {
         "releasing cached locks",
         () -> {
           attempt.wrote();
-          works.forEach(work -> work.lock().kept().gaveBack());
+          works.forEach(work -> work.lock().kept().recordReturned());
           over(works);
         },
         refused -> {
@@ -204,14 +210,14 @@ final class LockCache {
         () -> doubt(works));
   }
 
-  private void doubt(List<LockRun.Work> works) {
+  private void doubt(List<LockOperationBatch.Work> works) {
     works.forEach(work -> work.lock().record().invalidate());
     over(works);
   }
 
-  private void over(List<LockRun.Work> works) {
+  private void over(List<LockOperationBatch.Work> works) {
     committing = false;
-    for (LockRun.Work work : works) {
+    for (LockOperationBatch.Work work : works) {
       work.lock().givesBack(false);
       work.lock().follow();
     }

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
@@ -12,26 +12,27 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The plan for one commit of a {@link LockRun}, computed from the lock records as this node
- * currently knows them.
+ * The plan for one commit of a {@link LockOperationBatch}, computed from the lock records as this
+ * node currently knows them.
  */
 final class LockCommitPlan {
   private final LockspaceMember member;
   private final Map<HeldLock, LockRecord> changed = new LinkedHashMap<>();
-  private final Map<HeldLock, LockRun.Work> lastWork = new LinkedHashMap<>();
+  private final Map<HeldLock, LockOperationBatch.Work> lastWork = new LinkedHashMap<>();
   private final List<Grant> grants = new ArrayList<>();
 
   /**
-   * The lock whose request is refused. The commit checks the version of that lock's record, so that a refusal is never based only on cached state.
+   * The lock whose request is refused. The commit checks the version of that lock's record, so that
+   * a refusal is never based only on cached state.
    */
   private Optional<HeldLock> refused = Optional.empty();
 
   private GrantQueue.Outcome last = GrantQueue.Outcome.GRANTED;
   private Bytes noteBefore = Bytes.EMPTY;
 
-  LockCommitPlan(LockspaceMember member, List<LockRun.Work> works) {
+  LockCommitPlan(LockspaceMember member, List<LockOperationBatch.Work> works) {
     this.member = member;
-    for (LockRun.Work work : works) {
+    for (LockOperationBatch.Work work : works) {
       if (last != GrantQueue.Outcome.GRANTED) {
         break;
       }
@@ -41,7 +42,7 @@ final class LockCommitPlan {
     changed.replaceAll((_, record) -> record.at(generation));
   }
 
-  private void add(LockRun.Work work) {
+  private void add(LockOperationBatch.Work work) {
     HeldLock lock = work.lock();
     LockRecord before =
         changed.containsKey(lock) ? changed.get(lock) : lock.recordWithoutCachedGrant();
@@ -57,18 +58,19 @@ final class LockCommitPlan {
     }
     switch (last) {
       case GRANTED ->
-          grants.add(grant(result.record(), Versions.next(lock.record().version()), member));
+          grants.add(grant(result.record(), EntryVersions.next(lock.record().version()), member));
       case BUSY, DEADLOCK -> refused = Optional.of(lock);
       default -> {}
     }
   }
 
-  private GrantQueue.Result apply(LockRecord before, LockRun.Work work, LockOp op) {
+  private GrantQueue.Result apply(LockRecord before, LockOperationBatch.Work work, LockOp op) {
     return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
   }
 
   /**
-   * Returns whether the lock has no waiters and may merely be cached by a holder that no longer uses it.
+   * Returns whether the lock has no waiters and may merely be cached by a holder that no longer
+   * uses it.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
     return RequestIdFlags.mayBeUnused(record, member.owner())
@@ -76,10 +78,11 @@ final class LockCommitPlan {
   }
 
   /**
-   * Builds this member's {@link Grant} from the lock record, including the value block and the notes of the other owners.
+   * Builds this member's {@link Grant} from the lock record, including the value block and the
+   * notes of the other owners.
    */
   static Grant grant(LockRecord record, int version, LockspaceMember member) {
-    Owner owner = member.owner();
+    LockOwner owner = member.owner();
     LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
     Map<Integer, Bytes> notes = new HashMap<>();
     for (Entry entry : record.entries()) {
@@ -100,7 +103,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the note that this node had in the record before it queued a probe to learn whether the lock is in use.
+   * Returns the note that this node had in the record before it queued a probe to learn whether the
+   * lock is in use.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -120,7 +124,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Requests the watches that the locks will need after the commit. The watches are requested before the commit, so that no change is missed.
+   * Requests the watches that the locks will need after the commit. The watches are requested
+   * before the commit, so that no change is missed.
    */
   void wantWatches() {
     changed.forEach((lock, record) -> {
@@ -145,7 +150,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the commit's operations: a check of this node's membership, a check of the view, and then the operations on the lock records.
+   * Returns the commit's operations: a check of this node's membership, a check of the view, and
+   * then the operations on the lock records.
    */
   List<StoreOp> ops() {
     List<StoreOp> ops = new ArrayList<>();
@@ -159,7 +165,7 @@ final class LockCommitPlan {
     return ops;
   }
 
-  static StoreOp write(CachedEntry<LockRecord> tracked, LockRecord record) {
+  static StoreOp write(CachedStoreEntry<LockRecord> tracked, LockRecord record) {
     return tracked.write(LockRecordCodec.encode(record));
   }
 
@@ -172,13 +178,15 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the reread records show that this commit succeeded although its response was lost. Checking one record is enough, because the commit is atomic and this owner cannot have made a later commit. A commit that consists only of checks leaves no evidence, and is repeated.
+   * Returns whether the reread records show that this commit succeeded although its response was
+   * lost. Checking one record is enough, because the commit is atomic and this owner cannot have
+   * made a later commit. A commit that consists only of checks leaves no evidence, and is repeated.
    */
   boolean wasApplied() {
     if (lastWork.isEmpty()) {
       return false;
     }
-    Map.Entry<HeldLock, LockRun.Work> one = lastWork.entrySet().iterator().next();
+    Map.Entry<HeldLock, LockOperationBatch.Work> one = lastWork.entrySet().iterator().next();
     Optional<Entry> entry = one.getKey().record().content().of(member.owner());
     return switch (one.getValue().op()) {
       case LockOp.Unlock _ -> entry.isEmpty();

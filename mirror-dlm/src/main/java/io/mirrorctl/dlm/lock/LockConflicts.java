@@ -11,12 +11,13 @@ final class LockConflicts {
   private LockConflicts() {}
 
   /** A waiting request and the mode that it requests. */
-  record Wanted(LockMode mode, Owner owner, long request) {}
+  record Wanted(LockMode mode, LockOwner owner, long request) {}
 
   /**
-   * Returns the strongest request that the given owner's granted mode blocks. If several requests are equally strong, returns the first.
+   * Returns the strongest request that the given owner's granted mode blocks. If several requests
+   * are equally strong, returns the first.
    */
-  static Optional<Wanted> strongestBlockedBy(Owner owner, LockRecord record) {
+  static Optional<Wanted> strongestBlockedBy(LockOwner owner, LockRecord record) {
     Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());
     Wanted highest = null;
     for (Entry entry : record.entries()) {
@@ -34,11 +35,12 @@ final class LockConflicts {
   }
 
   /**
-   * Returns the owners for which a queued entry waits: the owners that hold an incompatible mode, and the owners that are ahead in the queue.
+   * Returns the owners for which a queued entry waits: the owners that hold an incompatible mode,
+   * and the owners that are ahead in the queue.
    */
-  static Set<Owner> of(Entry waiting, LockRecord record) {
+  static Set<LockOwner> of(Entry waiting, LockRecord record) {
     LockMode wanted = waiting.state().wantedMode().orElseThrow();
-    Set<Owner> behind = new HashSet<>();
+    Set<LockOwner> behind = new HashSet<>();
     boolean ahead = true;
     for (Entry entry : record.entries()) {
       if (entry.equals(waiting)) {

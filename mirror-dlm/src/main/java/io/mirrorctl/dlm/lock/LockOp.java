@@ -8,7 +8,8 @@ sealed interface LockOp {
   /** Requests a mode, either as a new request or as a conversion. */
   record Acquire(LockRequest request) implements LockOp {
     /**
-     * Returns a copy of this request that is queued, rather than refused, if it cannot be granted immediately.
+     * Returns a copy of this request that is queued, rather than refused, if it cannot be granted
+     * immediately.
      */
     Acquire waiting() {
       return new Acquire(

@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -14,7 +14,10 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Purges the locks of dead members. A purge has three steps: freeze the lockspace by committing a new view, rewrite the lock records that contain dead members, and thaw the lockspace. The member that freezes the lockspace performs the remaining steps immediately. Another member takes over the purge if the view stays unchanged for too long. Every step is idempotent.
+ * Purges the locks of dead members. A purge has three steps: freeze the lockspace by committing a
+ * new view, rewrite the lock records that contain dead members, and thaw the lockspace. The member
+ * that freezes the lockspace performs the remaining steps immediately. Another member takes over
+ * the purge if the view stays unchanged for too long. Every step is idempotent.
  */
 final class LockPurge {
   private static final int BATCH = 32;
@@ -25,18 +28,16 @@ final class LockPurge {
   private static final long NONE = Long.MIN_VALUE;
 
   private final LockspaceMember member;
-  private final ViewFollower follower;
+  private final LockspaceViewTracker follower;
   private Optional<Loop.Timer> timer = Optional.empty();
 
   /** The version of the view that this node wrote to freeze the lockspace. */
   private long frozenByUs = NONE;
 
-  /**
-   * The version of the view for which a freeze or purge is in progress.
-   */
+  /** The version of the view for which a freeze or purge is in progress. */
   private long working = NONE;
 
-  LockPurge(LockspaceMember member, ViewFollower follower) {
+  LockPurge(LockspaceMember member, LockspaceViewTracker follower) {
     this.member = member;
     this.follower = follower;
   }
@@ -47,12 +48,10 @@ final class LockPurge {
     working = NONE;
   }
 
-  /**
-   * Performs the next step of the purge, according to the latest view that this node has read.
-   */
+  /** Performs the next step of the purge, according to the latest view that this node has read. */
   void step() {
     int version = follower.tracked().version();
-    if (version == CachedEntry.ABSENT || version == working) {
+    if (version == CachedStoreEntry.ABSENT || version == working) {
       return;
     }
     stop();
@@ -82,7 +81,7 @@ final class LockPurge {
 
   private void freeze(ViewRecord next, int version) {
     working = version;
-    changeView(version, next, () -> frozenByUs = Versions.next(version));
+    changeView(version, next, () -> frozenByUs = EntryVersions.next(version));
   }
 
   private void purge(int version) {
@@ -113,18 +112,18 @@ final class LockPurge {
   }
 
   private void rewrite(
-      int version, Map<String, Optional<Entry>> reads, Runnable again, Runnable next) {
+      int version, Map<String, Optional<StoreEntry>> reads, Runnable again, Runnable next) {
     if (!isCurrentVersion(version)) {
       return;
     }
     ViewRecord now = follower.now();
     List<StoreOp> ops = new ArrayList<>();
     ops.add(new StoreOp.Check(follower.tracked().path(), version));
-    for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
+    for (Map.Entry<String, Optional<StoreEntry>> read : reads.entrySet()) {
       if (read.getValue().isEmpty()) {
         continue; // The record was removed after another member thawed the lockspace.
       }
-      Entry entry = read.getValue().get();
+      StoreEntry entry = read.getValue().get();
       String path = member.paths().resource(read.getKey());
       try {
         LockRecord record = LockRecordCodec.decode(entry.data());
@@ -187,7 +186,7 @@ final class LockPurge {
           switch (result) {
             case CommitResult.Committed _ -> done.run();
             case CommitResult.Refused refused when refused.index() == 0 ->
-                member.overturned("a purge of lockspace " + member.name() + " was refused");
+                member.membershipRevoked("a purge of lockspace " + member.name() + " was refused");
             case CommitResult.Refused refused when refused.index() == 1 -> rereadView();
             case CommitResult.Refused _ -> again.run();
           }

@@ -5,14 +5,17 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The complete state of one lock resource. The state is stored as a single store entry, so that it changes atomically.
+ * The complete state of one lock resource. The state is stored as a single store entry, so that it
+ * changes atomically.
+ *
  * @param generation the generation of the lockspace's view in which the record was written
  * @param entries one entry per owner; queued entries appear in queue order
  */
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /**
-   * The number of node joins and departures after which a record no longer has to report that its holder died.
+   * The number of node joins and departures after which a record no longer has to report that its
+   * holder died.
    */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 
@@ -30,7 +33,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
    * @param sinceMillis the time at which the entry entered this state, according to the clock of
    *     the node that committed it
    */
-  record Entry(Owner owner, State state, long request, long sinceMillis, Bytes note) {
+  record Entry(LockOwner owner, State state, long request, long sinceMillis, Bytes note) {
     Entry in(State next, long millis) {
       return new Entry(owner, next, request, millis, note);
     }
@@ -66,7 +69,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
     }
   }
 
-  Optional<Entry> of(Owner owner) {
+  Optional<Entry> of(LockOwner owner) {
     for (Entry entry : entries) {
       if (entry.owner().equals(owner)) {
         return Optional.of(entry);

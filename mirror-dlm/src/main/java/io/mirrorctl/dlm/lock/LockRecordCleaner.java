@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -18,11 +18,22 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * The background cleaner of lock records. The cleaner deletes records that carry no information, if deletion was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is close to overflowing. Each member cleans the records that it was the last to use, after a delay and in batches. The member in the first slot checks all records once, on behalf of members that could not clean their own records.
+ * The background cleaner of lock records. The cleaner deletes records that carry no information, if
+ * deletion was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is
+ * close to overflowing. Each member cleans the records that it was the last to use, after a delay
+ * and in batches. The member in the first slot checks all records once, on behalf of members that
+ * could not clean their own records.
  *
- * <p>A recreated record's version starts again at 0. Each deletion therefore also changes the view and the {@link GrantNumberBase}. Every lock commit checks the version of the view. A changed {@link GrantNumberBase} tells all members that their cached records may be copies of deleted records. No record is deleted while any member lacks support for deletions ({@link Standing#awareness}). If a member without that support joins later, its grant numbers may be lower than earlier numbers.
+ * <p>A recreated record's version starts again at 0. Each deletion therefore also changes the view
+ * and the {@link GrantNumberBaseCodec}. Every lock commit checks the version of the view. A changed
+ * {@link GrantNumberBaseCodec} tells all members that their cached records may be copies of deleted
+ * records. No record is deleted while any member lacks support for deletions ({@link
+ * Standing#awareness}). If a member without that support joins later, its grant numbers may be
+ * lower than earlier numbers.
  *
- * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the original. A temporary tombstone for each deleted record would make such confusion rarer but would not eliminate it, because a member may be paused for longer than the tombstone exists.
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
+ * original. A temporary tombstone for each deleted record would make such confusion rarer but would
+ * not eliminate it, because a member may be paused for longer than the tombstone exists.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -31,22 +42,27 @@ final class LockRecordCleaner {
   static final int MAX_CHANGES = 1 << 30;
 
   /**
-   * The maximum number of resource names that the cleaner remembers. If there are more names, the cleaner checks all records instead.
+   * The maximum number of resource names that the cleaner remembers. If there are more names, the
+   * cleaner checks all records instead.
    */
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * The size of the range of grant numbers that is reserved for local grants of cached locks. Local grants need their own numbers because they happen without a commit.
+   * The size of the range of grant numbers that is reserved for local grants of cached locks. Local
+   * grants need their own numbers because they happen without a commit.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
   /**
-   * The delay between two cleanups, multiplied by the number of members. Each cleanup makes all other members reread their records, so cleanups run less often in a larger lockspace.
+   * The delay between two cleanups, multiplied by the number of members. Each cleanup makes all
+   * other members reread their records, so cleanups run less often in a larger lockspace.
    */
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, multiplied by the number of members. This delay is shorter than the delay between cleanups, because a program is waiting for the reservation.
+   * The delay between two reservations of grant numbers, multiplied by the number of members. This
+   * delay is shorter than the delay between cleanups, because a program is waiting for the
+   * reservation.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -54,12 +70,13 @@ final class LockRecordCleaner {
   private static final Duration UNSUPPORTED_MEMBER_PAUSE = Duration.ofMinutes(1);
 
   private final LockspaceMember member;
-  private final ViewFollower follower;
+  private final LockspaceViewTracker follower;
   private final Set<String> unused = new LinkedHashSet<>();
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
-   * The resources whose records were written again while a cleanup pass was examining them. The pass may have read the earlier record, so the next pass examines these resources again.
+   * The resources whose records were written again while a cleanup pass was examining them. The
+   * pass may have read the earlier record, so the next pass examines these resources again.
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
@@ -72,7 +89,7 @@ final class LockRecordCleaner {
   private boolean reservationRequested;
   private boolean recentlyReserved;
 
-  LockRecordCleaner(LockspaceMember member, ViewFollower follower) {
+  LockRecordCleaner(LockspaceMember member, LockspaceViewTracker follower) {
     this.member = member;
     this.follower = follower;
   }
@@ -105,10 +122,10 @@ final class LockRecordCleaner {
   }
 
   private static boolean needsRecreation(int version) {
-    return version != Versions.NONE && Versions.changes(version) >= MAX_CHANGES;
+    return version != EntryVersions.NONE && EntryVersions.changes(version) >= MAX_CHANGES;
   }
 
-  /** Returns whether all members are known to apply the {@link GrantNumberBase}. */
+  /** Returns whether all members are known to apply the {@link GrantNumberBaseCodec}. */
   boolean allMembersUseNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
@@ -263,22 +280,22 @@ final class LockRecordCleaner {
         batch, member.paths()::resource, reads -> member.whenReady(() -> remove(version, reads)));
   }
 
-  private void remove(int version, Map<String, Optional<Entry>> reads) {
+  private void remove(int version, Map<String, Optional<StoreEntry>> reads) {
     if (follower.tracked().version() != version) {
       work(); // The records may have been recreated since they were read.
       return;
     }
     List<StoreOp> changes = new ArrayList<>();
     long highest = 0;
-    for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
-      Optional<Entry> entry = read.getValue();
+    for (Map.Entry<String, Optional<StoreEntry>> read : reads.entrySet()) {
+      Optional<StoreEntry> entry = read.getValue();
       String path = member.paths().resource(read.getKey());
       if (entry.isPresent()) {
         OptionalInt removed = remove(path, entry.get(), changes);
         if (member.isEnded()) {
           return;
         }
-        highest = Math.max(highest, Versions.changes(removed.orElse(0)));
+        highest = Math.max(highest, EntryVersions.changes(removed.orElse(0)));
       }
     }
     if (changes.isEmpty()) {
@@ -288,7 +305,7 @@ final class LockRecordCleaner {
     }
   }
 
-  private OptionalInt remove(String path, Entry entry, List<StoreOp> changes) {
+  private OptionalInt remove(String path, StoreEntry entry, List<StoreOp> changes) {
     boolean useless;
     try {
       useless = isRemovable(LockRecordCodec.decode(entry.data()));
@@ -309,12 +326,12 @@ final class LockRecordCleaner {
   private void commit(int version, long highest, List<StoreOp> changes, Set<String> names) {
     ViewRecord now = follower.now();
     boolean room = isReservationDue();
-    CachedEntry<Long> numbers = follower.numbers();
+    CachedStoreEntry<Long> numbers = follower.numbers();
     long next = numbers.content() + highest + 1 + (room ? RESERVED_NUMBERS : 0);
     List<StoreOp> ops = new ArrayList<>();
     ops.add(member.standing().check());
     ops.add(new StoreOp.Put(follower.tracked().path(), ViewRecordCodec.encode(now), version));
-    ops.add(numbers.write(GrantNumberBase.encode(next)));
+    ops.add(numbers.write(GrantNumberBaseCodec.encode(next)));
     ops.addAll(changes);
     member.commit(
         ops,

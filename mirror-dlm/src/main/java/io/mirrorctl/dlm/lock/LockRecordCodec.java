@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -66,7 +66,7 @@ final class LockRecordCodec {
   }
 
   static LockRecord decode(Bytes bytes) throws MalformedRecordException {
-    RecordReader in = new RecordReader(bytes);
+    BinaryRecordReader in = new BinaryRecordReader(bytes);
     in.expect("version", VERSION, in.u8("version"));
     boolean valid = in.u8("flags", FLAG_VALID) == FLAG_VALID;
     int count = in.u16("entries", LockspaceSettings.MAX_SLOTS);
@@ -84,21 +84,21 @@ final class LockRecordCodec {
     return new LockRecord(generation, value, entries);
   }
 
-  private static Entry entry(RecordReader in) throws MalformedRecordException {
+  private static Entry entry(BinaryRecordReader in) throws MalformedRecordException {
     int slot = in.u16("slot", LockspaceSettings.MAX_SLOTS - 1);
     int kind = in.u8("state");
     int held = in.u8("mode held");
     int wanted = in.u8("mode wanted");
     int noteSize = in.u8("size of the note", LockRequest.NOTE_BYTES);
     in.expect("padding of an entry", 0, in.u16("padding of an entry"));
-    Owner owner = new Owner(slot, in.u63("incarnation"));
+    LockOwner owner = new LockOwner(slot, in.u63("incarnation"));
     long request = in.u63("request");
     long since = in.u63("since");
     return new Entry(
         owner, state(in, kind, held, wanted), request, since, in.bytes("note", noteSize));
   }
 
-  private static State state(RecordReader in, int kind, int held, int wanted)
+  private static State state(BinaryRecordReader in, int kind, int held, int wanted)
       throws MalformedRecordException {
     return switch (kind) {
       case GRANTED -> {

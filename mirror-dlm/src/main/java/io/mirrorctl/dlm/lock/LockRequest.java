@@ -6,11 +6,15 @@ import java.util.Optional;
 
 /**
  * A request for a lock mode, with its options.
+ *
  * @param mode the requested mode
- * @param value the value block to write. A value is permitted only in conversions from PW or EX, except from PW to EX. Conversions that may write a value are always granted immediately.
- * @param note up to {@link #NOTE_BYTES} bytes that other owners receive with their grants, until this owner's next request
+ * @param value the value block to write. A value is permitted only in conversions from PW or EX,
+ *     except from PW to EX. Conversions that may write a value are always granted immediately.
+ * @param note up to {@link #NOTE_BYTES} bytes that other owners receive with their grants, until
+ *     this owner's next request
  * @param noQueue whether the request is refused if it cannot be granted immediately
- * @param behind whether a conversion waits for earlier conversions even if it is compatible with all holders, which prevents readers from starving a writer
+ * @param behind whether a conversion waits for earlier conversions even if it is compatible with
+ *     all holders, which prevents readers from starving a writer
  */
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {

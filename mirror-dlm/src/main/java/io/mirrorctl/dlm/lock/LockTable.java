@@ -25,9 +25,11 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
 
   /**
    * A mode that an owner holds, including an owner that is waiting for a conversion.
-   * @param since the time of the owner's request, or of the grant if the request had to wait, according to the clock of the node that committed it
+   *
+   * @param since the time of the owner's request, or of the grant if the request had to wait,
+   *     according to the clock of the node that committed it
    */
-  public record Held(Owner owner, LockMode mode, Instant since, Bytes note) {}
+  public record Held(LockOwner owner, LockMode mode, Instant since, Bytes note) {}
 
   /**
    * A waiting request.
@@ -38,7 +40,11 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
    *     queue
    */
   public record Waiting(
-      Owner owner, Optional<LockMode> held, LockMode wanted, Instant since, Set<Owner> behind) {
+      LockOwner owner,
+      Optional<LockMode> held,
+      LockMode wanted,
+      Instant since,
+      Set<LockOwner> behind) {
     public Waiting {
       behind = Set.copyOf(behind);
     }

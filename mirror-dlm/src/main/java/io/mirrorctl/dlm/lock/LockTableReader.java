@@ -39,13 +39,13 @@ final class LockTableReader {
   }
 
   private CompletableFuture<LockspaceView> view() {
-    return CachedEntry.once(store, paths.view(), ViewRecordCodec::decode)
+    return CachedStoreEntry.once(store, paths.view(), ViewRecordCodec::decode)
         .thenApply(view -> view.orElseThrow().toView());
   }
 
   /** Reads one resource. The result is empty if its record has been deleted in the meantime. */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
-    return CachedEntry.once(store, paths.resource(name), LockRecordCodec::decode)
+    return CachedStoreEntry.once(store, paths.resource(name), LockRecordCodec::decode)
         .thenApply(found -> found.map(record -> describe(name, record)));
   }
 

@@ -25,18 +25,20 @@ public interface Lockspace {
 
   /** The way in which a member leaves. */
   enum Leaving {
-    /**
-     * The member leaves no unfinished work, so its slot becomes free.
-     */
+    /** The member leaves no unfinished work, so its slot becomes free. */
     CLEAN,
     /**
-     * The member's slot waits for a takeover, as after a death, but without a purge or a slot callback.
+     * The member's slot waits for a takeover, as after a death, but without a purge or a slot
+     * callback.
      */
     NEEDS_TAKEOVER
   }
 
   /**
-   * Joins the lockspace in its lowest free slot, and creates the lockspace if necessary. Dead members are purged first. An incarnation may join again only after {@link #isOver} returns true.
+   * Joins the lockspace in its lowest free slot, and creates the lockspace if necessary. Dead
+   * members are purged first. An incarnation may join again only after {@link #isOver} returns
+   * true.
+   *
    * @param name up to 64 letters, digits and {@code . _ : -}
    */
   static CompletableFuture<JoinOutcome> join(
@@ -66,7 +68,8 @@ public interface Lockspace {
   }
 
   /**
-   * Creates a lock without a blocking callback. Such a lock watches its record in the store only under contention.
+   * Creates a lock without a blocking callback. Such a lock watches its record in the store only
+   * under contention.
    */
   Lock lock(String resource);
 
@@ -104,7 +107,9 @@ public interface Lockspace {
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
 
   /**
-   * Changes a lockspace parameter that joining nodes must match. The parameter is not changed if other nodes have already joined.
+   * Changes a lockspace parameter that joining nodes must match. The parameter is not changed if
+   * other nodes have already joined.
+   *
    * @param text the parameter's value; empty to remove the parameter
    * @return whether the parameter now has that value
    */
@@ -113,7 +118,10 @@ public interface Lockspace {
   }
 
   /**
-   * Changes a parameter like {@link #agree}, even if other nodes have joined. The existing members are not notified, so the caller must ensure that they can work with nodes that join with the new value.
+   * Changes a parameter like {@link #agree}, even if other nodes have joined. The existing members
+   * are not notified, so the caller must ensure that they can work with nodes that join with the
+   * new value.
+   *
    * @return whether the change was made; false if this node is no longer a member
    */
   default CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
@@ -127,14 +135,18 @@ public interface Lockspace {
   default void removeUnused() {}
 
   /**
-   * Allows this node to retain a lock that it repeatedly converts between EX and NL. Conversions of a retained lock need no commit, until another node requests the lock or the lock becomes idle. Other nodes see a retained lock as held in EX, so its value block becomes invalid if this node dies.
+   * Allows this node to retain a lock that it repeatedly converts between EX and NL. Conversions of
+   * a retained lock need no commit, until another node requests the lock or the lock becomes idle.
+   * Other nodes see a retained lock as held in EX, so its value block becomes invalid if this node
+   * dies.
    *
    * <p>Only locks with a zero value block and no notes are retained.
    */
   default void keepLocks() {}
 
   /**
-   * Notifies the lockspace that nodes may have left the cluster. Must be called when {@link Standing#view} or {@link Standing#end} has changed.
+   * Notifies the lockspace that nodes may have left the cluster. Must be called when {@link
+   * Standing#view} or {@link Standing#end} has changed.
    */
   void nodesGone();
 
@@ -142,7 +154,8 @@ public interface Lockspace {
   CompletableFuture<LockTable> table();
 
   /**
-   * Reads the holders and waiters of one resource. The table is empty if the resource has no record.
+   * Reads the holders and waiters of one resource. The table is empty if the resource has no
+   * record.
    */
   default CompletableFuture<LockTable> table(String resource) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());

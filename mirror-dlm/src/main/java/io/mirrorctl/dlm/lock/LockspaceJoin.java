@@ -15,7 +15,7 @@ final class LockspaceJoin {
   private static final Duration PURGE_RETRY = Duration.ofMillis(50);
 
   private final LockspaceMember member;
-  private final ViewFollower follower;
+  private final LockspaceViewTracker follower;
   private final LockspaceSettings settings;
   private final int node;
   private final long incarnation;
@@ -29,7 +29,7 @@ final class LockspaceJoin {
    */
   LockspaceJoin(
       LockspaceMember member,
-      ViewFollower follower,
+      LockspaceViewTracker follower,
       LockspaceSettings settings,
       boolean takesOver) {
     this.takesOver = takesOver;
@@ -46,7 +46,7 @@ final class LockspaceJoin {
 
   private void step() {
     ViewRecord now = follower.now();
-    if (follower.tracked().version() == CachedEntry.ABSENT) {
+    if (follower.tracked().version() == CachedStoreEntry.ABSENT) {
       createLockspace(now.joined(0, node, incarnation));
       return;
     }
@@ -78,7 +78,9 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the view that results from the join. A refusal takes effect only after the store has confirmed that the cached view is current. Otherwise, this node could be refused because of a member that has already left.
+   * Returns the view that results from the join. A refusal takes effect only after the store has
+   * confirmed that the cached view is current. Otherwise, this node could be refused because of a
+   * member that has already left.
    */
   private Optional<ViewRecord> next(ViewRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -100,7 +102,9 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for a takeover, the lockspace has no member that could take them over. In that case, this node gets slot 0 and inherits the unfinished work of the slot's previous member.
+   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
+   * a takeover, the lockspace has no member that could take them over. In that case, this node gets
+   * slot 0 and inherits the unfinished work of the slot's previous member.
    */
   private static OptionalInt chooseSlot(ViewRecord now) {
     OptionalInt free = now.lowestFree();

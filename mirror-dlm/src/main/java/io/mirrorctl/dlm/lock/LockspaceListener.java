@@ -9,7 +9,10 @@ package io.mirrorctl.dlm.lock;
  */
 public interface LockspaceListener {
   /**
-   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is called. If they do not, a joining node that finds no free slot reuses the slot that has been waiting longest. This method is called once, during the join. The default implementation returns true if {@link #slot} is overridden.
+   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
+   * called. If they do not, a joining node that finds no free slot reuses the slot that has been
+   * waiting longest. This method is called once, during the join. The default implementation
+   * returns true if {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {

@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -18,9 +18,10 @@ import java.util.function.Function;
 import java.util.random.RandomGenerator;
 
 /**
- * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one node. All of that activity runs on the node's event loop.
+ * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one
+ * node. All of that activity runs on the node's event loop.
  */
-final class LockspaceMember extends LoopComponent implements Lockspace {
+final class LockspaceMember extends EventLoopComponent implements Lockspace {
 
   private enum State {
     JOINING,
@@ -33,16 +34,16 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   private final Node node;
   private final LockspaceZnodes paths;
   private final LockspaceListener listener;
-  private final ViewFollower follower;
+  private final LockspaceViewTracker follower;
   private final LockRecordCleaner sweep;
   private final LockCache keptLocks = new LockCache(this);
   private final Map<String, HeldLock> locks = new LinkedHashMap<>();
-  private final ActiveLockRuns runs = new ActiveLockRuns(this);
+  private final ActiveLockBatches runs = new ActiveLockBatches(this);
   private final List<Runnable> parked = new ArrayList<>();
   private final List<CompletableFuture<LeaveOutcome>> changes = new ArrayList<>();
   private final CompletableFuture<JoinOutcome> joining = new CompletableFuture<>();
   private volatile State state = State.JOINING;
-  private volatile Owner owner;
+  private volatile LockOwner owner;
   private volatile String why = "";
   private volatile LockspaceView view = new LockspaceView(0, List.of());
   private boolean connected = true;
@@ -52,8 +53,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     this.node = node;
     this.paths = new LockspaceZnodes(name);
     this.listener = listener;
-    this.owner = new Owner(0, node.standing().incarnation());
-    this.follower = new ViewFollower(this, listener, settings);
+    this.owner = new LockOwner(0, node.standing().incarnation());
+    this.follower = new LockspaceViewTracker(this, listener, settings);
     this.sweep = new LockRecordCleaner(this, follower);
   }
 
@@ -104,7 +105,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     synchronized (locks) {
       if (locks.putIfAbsent(resource, lock) != null) {
         throw new IllegalStateException(
-            "lockspace %s: this node has a lock on %s already".formatted(name(), resource));
+            "lockspace %s: this node already has a lock on %s".formatted(name(), resource));
       }
     }
     return lock;
@@ -142,7 +143,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   private void releaseLocks(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
-    new LeaveLockspace(this, allLocks(), () -> sweep.finish(() -> vacate(how, outcome))).start();
+    new LockspaceLeaveProcedure(this, allLocks(), () -> sweep.finish(() -> vacate(how, outcome)))
+        .start();
   }
 
   private void vacate(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
@@ -156,7 +158,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
                     : Optional.empty(),
             now -> {
               if (how == Leaving.CLEAN && waitsForTakeover(now)) {
-                overturned("%s was purged while it was leaving".formatted(owner));
+                membershipRevoked("%s was purged while it was leaving".formatted(owner));
               } else {
                 stop(State.LEFT);
                 outcome.complete(new LeaveOutcome.Done(now.generation()));
@@ -175,9 +177,9 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   public CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed) {
     zeroed.forEach(LockspaceZnodes::check);
     Preconditions.checkArgument(
-        zeroed.size() <= LockRun.MAX_RECORDS_PER_COMMIT,
+        zeroed.size() <= LockOperationBatch.MAX_RECORDS_PER_COMMIT,
         "at most %s value blocks fit into one commit, not %s",
-        LockRun.MAX_RECORDS_PER_COMMIT,
+        LockOperationBatch.MAX_RECORDS_PER_COMMIT,
         zeroed.size());
     Preconditions.checkElementIndex(slot, view.slots().size(), "slot");
     return change(
@@ -242,7 +244,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task on the event loop. Once this member has left or halted, the event loop may be closed, so the task runs on the calling thread and only reports an outcome.
+   * Runs a task on the event loop. Once this member has left or halted, the event loop may be
+   * closed, so the task runs on the calling thread and only reports an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -325,7 +328,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     return paths;
   }
 
-  Owner owner() {
+  LockOwner owner() {
     return owner;
   }
 
@@ -341,7 +344,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     return node.env().millis();
   }
 
-  ActiveLockRuns runs() {
+  ActiveLockBatches runs() {
     return runs;
   }
 
@@ -357,15 +360,14 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     return keptLocks;
   }
 
-  /**
-   * Returns the grant number for a grant that appears in the given version of a lock record.
-   */
+  /** Returns the grant number for a grant that appears in the given version of a lock record. */
   long number(int version) {
-    return follower.numbers().content() + Versions.changes(version);
+    return follower.numbers().content() + EntryVersions.changes(version);
   }
 
   /**
-   * Rereads all lock records, because the cached copies may belong to records that have been deleted.
+   * Rereads all lock records, because the cached copies may belong to records that have been
+   * deleted.
    */
   void recordsWereRemoved() {
     eachLock(HeldLock::refresh);
@@ -380,7 +382,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   /**
-   * Returns this member's position in the order in which members take over unfinished work. The lowest position comes first.
+   * Returns this member's position in the order in which members take over unfinished work. The
+   * lowest position comes first.
    */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
@@ -419,7 +422,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task as soon as commits are possible. Commits require a connection to the store, an up-to-date view, and that no purge of a dead member's locks is in progress.
+   * Runs a task as soon as commits are possible. Commits require a connection to the store, an
+   * up-to-date view, and that no purge of a dead member's locks is in progress.
    */
   void whenReady(Runnable task) {
     if (isReady()) {
@@ -465,7 +469,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
 
   /** Records that this node has joined in the given slot. */
   void joined(int slot, long generation) {
-    owner = new Owner(slot, owner.incarnation());
+    owner = new LockOwner(slot, owner.incarnation());
     state = State.MEMBER;
     publishView(follower.now());
     follower.deliverAfter(generation);
@@ -504,8 +508,8 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
 
   /** Halts this member because its incarnation has been revoked. */
   @Override
-  void overturned(String found) {
-    node.standing().overturned(found);
+  void membershipRevoked(String found) {
+    node.standing().membershipRevoked(found);
     end(found);
   }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.Optional;
 
@@ -10,7 +10,7 @@ final class OnDemandWatch {
   private final String path;
   private final Runnable onChange;
   private final Runnable onInPlace;
-  private Optional<Watch> watch = Optional.empty();
+  private Optional<StoreWatch> watch = Optional.empty();
   private boolean requested;
   private boolean enabled;
 
@@ -52,7 +52,7 @@ final class OnDemandWatch {
     }
   }
 
-  private void onRegistered(Watch placed) {
+  private void onRegistered(StoreWatch placed) {
     watch = Optional.of(placed);
     if (enabled) {
       onInPlace.run();

@@ -4,8 +4,11 @@ import java.util.List;
 
 /**
  * The result of several lock requests (steps) that were submitted together.
- * @param grants the grants of the leading steps that succeeded; they remain in effect regardless of later steps
- * @param last the outcome of the last step that was attempted, which is a grant only if all steps were granted
+ *
+ * @param grants the grants of the leading steps that succeeded; they remain in effect regardless of
+ *     later steps
+ * @param last the outcome of the last step that was attempted, which is a grant only if all steps
+ *     were granted
  */
 public record RunOutcome(List<Grant> grants, LockOutcome last) {
   public RunOutcome {

@@ -12,7 +12,12 @@ public sealed interface SlotState {
   record Member(int node, long incarnation) implements SlotState {}
 
   /**
-   * The slot of a member that died, or left with unfinished work. The slot is not reassigned until {@link Lockspace#takenOver} is called, with two exceptions. If all slots are waiting for a takeover, the next node to join gets slot 0 and inherits the unfinished work of that slot, because no member is left to take it over. If members do not take slots over ({@link LockspaceListener#takesOver}), a waiting slot is reassigned when no slot is free.
+   * The slot of a member that died, or left with unfinished work. The slot is not reassigned until
+   * {@link Lockspace#takenOver} is called, with two exceptions. If all slots are waiting for a
+   * takeover, the next node to join gets slot 0 and inherits the unfinished work of that slot,
+   * because no member is left to take it over. If members do not take slots over ({@link
+   * LockspaceListener#takesOver}), a waiting slot is reassigned when no slot is free.
+   *
    * @param generation the generation in which the member died or left
    */
   record NeedsTakeover(int node, long incarnation, long generation) implements SlotState {}

@@ -5,7 +5,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The state of this node's cluster membership that its locks depend on. The membership layer provides this interface to the node's lockspaces. One instance represents one incarnation.
+ * The state of this node's cluster membership that its locks depend on. The membership layer
+ * provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
   /** Returns the node's configured, permanent number. */
@@ -18,17 +19,22 @@ public interface Standing {
   long incarnation();
 
   /**
-   * Returns the membership check that is included in every commit that changes a lock record. The check succeeds only while this incarnation has neither been ejected nor ended.
+   * Returns the membership check that is included in every commit that changes a lock record. The
+   * check succeeds only while this incarnation has neither been ejected nor ended.
    */
   StoreOp.Check check();
 
   /**
-   * Returns the incarnations in this node's latest view of the cluster. An incarnation that is missing from the view can no longer do any harm, because it has left or its lease has certainly expired (invariant I4).
+   * Returns the incarnations in this node's latest view of the cluster. An incarnation that is
+   * missing from the view can no longer do any harm, because it has left or its lease has certainly
+   * expired (invariant I4).
    */
   Set<Long> view();
 
   /**
-   * Returns the next unassigned incarnation number at the time of the cluster view that {@link #view} returns. An incarnation with this number or a higher one belongs to a node that joined later, not to a former member.
+   * Returns the next unassigned incarnation number at the time of the cluster view that {@link
+   * #view} returns. An incarnation with this number or a higher one belongs to a node that joined
+   * later, not to a former member.
    */
   long nextIncarnation();
 
@@ -41,14 +47,17 @@ public interface Standing {
   }
 
   /**
-   * Returns whether this node's lease is currently valid. While the lease is invalid, other nodes may have acquired this node's locks.
+   * Returns whether this node's lease is currently valid. While the lease is invalid, other nodes
+   * may have acquired this node's locks.
    */
   default boolean hasLease() {
     return true;
   }
 
   /**
-   * Returns the path of the store entry that shows that the given incarnation supports the deletion and recreation of lock records. The entry exists only while the session of such an incarnation lasts. Returns empty if the path cannot be determined.
+   * Returns the path of the store entry that shows that the given incarnation supports the deletion
+   * and recreation of lock records. The entry exists only while the session of such an incarnation
+   * lasts. Returns empty if the path cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();
@@ -68,10 +77,12 @@ public interface Standing {
    *
    * @param found a description of the evidence, for the message
    */
-  void overturned(String found);
+  void membershipRevoked(String found);
 
   /**
-   * Reports that this node has dropped out of a lockspace although its incarnation has not ended. The node then halts, because its locks in that lockspace are purged only after its incarnation ends.
+   * Reports that this node has dropped out of a lockspace although its incarnation has not ended.
+   * The node then halts, because its locks in that lockspace are purged only after its incarnation
+   * ends.
    */
   default void lockspaceFailed(String why) {}
 }

@@ -1,8 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-/**
- * One of several lock requests that are submitted together; see {@link Lockspace#run}.
- */
+/** One of several lock requests that are submitted together; see {@link Lockspace#run}. */
 public record Step(Lock lock, LockRequest request) {
   /** Returns a step that requests the given mode without options. */
   public static Step to(Lock lock, LockMode mode) {

@@ -15,19 +15,21 @@ import java.util.function.Function;
  */
 final class ViewChange {
   private final LockspaceMember member;
-  private final ViewFollower follower;
+  private final LockspaceViewTracker follower;
   private final Function<ViewRecord, Optional<ViewRecord>> change;
   private final Consumer<ViewRecord> done;
-  private final List<CachedEntry<LockRecord>> zeroed = new ArrayList<>();
+  private final List<CachedStoreEntry<LockRecord>> zeroed = new ArrayList<>();
 
   /**
    * Prepares a change of the view.
-   * @param change computes the next view, or returns empty if no change is needed. Returning the same view also changes nothing, but makes the store confirm that the view is still current
+   *
+   * @param change computes the next view, or returns empty if no change is needed. Returning the
+   *     same view also changes nothing, but makes the store confirm that the view is still current
    * @param done called with the resulting view
    */
   ViewChange(
       LockspaceMember member,
-      ViewFollower follower,
+      LockspaceViewTracker follower,
       Function<ViewRecord, Optional<ViewRecord>> change,
       Consumer<ViewRecord> done) {
     this.member = member;
@@ -40,7 +42,7 @@ final class ViewChange {
   ViewChange zeroing(Set<String> resources) {
     for (String resource : resources) {
       zeroed.add(
-          new CachedEntry<>(
+          new CachedStoreEntry<>(
               member, member.paths().resource(resource), LockRecordCodec::decode, LockRecord.NEW));
     }
     return this;
@@ -63,7 +65,7 @@ final class ViewChange {
   private void commit(int version) {
     if (!zeroed.isEmpty() && follower.tracked().version() != version) {
       // The view has changed, so the lock records may have been recreated since they were read.
-      zeroed.forEach(CachedEntry::invalidate);
+      zeroed.forEach(CachedStoreEntry::invalidate);
       start();
       return;
     }
@@ -84,9 +86,9 @@ final class ViewChange {
                 follower.tracked().path(),
                 ViewRecordCodec.encode(next.get()),
                 follower.tracked().version()));
-    for (CachedEntry<LockRecord> tracked : zeroed) {
+    for (CachedStoreEntry<LockRecord> tracked : zeroed) {
       LockRecord record = tracked.content();
-      if (tracked.version() != CachedEntry.ABSENT) {
+      if (tracked.version() != CachedStoreEntry.ABSENT) {
         ops.add(
             LockCommitPlan.write(
                 tracked,
@@ -113,12 +115,12 @@ final class ViewChange {
     if (refused.index() == 1) {
       follower.refresh();
     }
-    zeroed.forEach(CachedEntry::invalidate);
+    zeroed.forEach(CachedStoreEntry::invalidate);
     start();
   }
 
   private void unknown() {
-    zeroed.forEach(CachedEntry::invalidate);
+    zeroed.forEach(CachedStoreEntry::invalidate);
     follower.refresh();
     start();
   }

@@ -78,7 +78,9 @@ record ViewRecord(
   }
 
   /**
-   * Returns a copy of this view with the settings of the next node to join. This method may be called only while the lockspace has no members. Slots that need a takeover keep that state if they exist under the new slot count.
+   * Returns a copy of this view with the settings of the next node to join. This method may be
+   * called only while the lockspace has no members. Slots that need a takeover keep that state if
+   * they exist under the new slot count.
    */
   ViewRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());
@@ -136,7 +138,7 @@ record ViewRecord(
   }
 
   /** Returns whether the locks of the given owner are being purged. */
-  boolean isDying(Owner owner) {
+  boolean isDying(LockOwner owner) {
     return dying.contains(owner.slot())
         && slots.get(owner.slot()) instanceof SlotState.Member member
         && member.incarnation() == owner.incarnation();

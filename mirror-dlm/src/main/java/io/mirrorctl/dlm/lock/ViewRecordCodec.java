@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.ViewRecord.Event;
 import io.mirrorctl.dlm.lock.ViewRecord.Kind;
 import io.mirrorctl.dlm.store.Bytes;
@@ -94,7 +94,7 @@ final class ViewRecordCodec {
   }
 
   static ViewRecord decode(Bytes bytes) throws MalformedRecordException {
-    RecordReader in = new RecordReader(bytes);
+    BinaryRecordReader in = new BinaryRecordReader(bytes);
     in.expect("version", VERSION, in.u8("version"));
     int parameterCount = in.u8("parameters", LockspaceSettings.MAX_PARAMETERS);
     int slotCount = in.u16("slots", LockspaceSettings.MAX_SLOTS);
@@ -120,7 +120,7 @@ final class ViewRecordCodec {
     return new ViewRecord(generation, slots, dying, parameters, log);
   }
 
-  private static SlotState slot(RecordReader in) throws MalformedRecordException {
+  private static SlotState slot(BinaryRecordReader in) throws MalformedRecordException {
     int kind = in.u31("state of a slot");
     int node = in.u31("node");
     long incarnation = in.u63("incarnation");
@@ -133,7 +133,7 @@ final class ViewRecordCodec {
     };
   }
 
-  private static Set<Integer> dying(RecordReader in, int count, List<SlotState> slots)
+  private static Set<Integer> dying(BinaryRecordReader in, int count, List<SlotState> slots)
       throws MalformedRecordException {
     Set<Integer> dying = new TreeSet<>();
     for (int i = 0; i < count; i++) {
@@ -146,7 +146,7 @@ final class ViewRecordCodec {
     return dying;
   }
 
-  private static Event event(RecordReader in, int slotCount) throws MalformedRecordException {
+  private static Event event(BinaryRecordReader in, int slotCount) throws MalformedRecordException {
     Kind kind = kind(in.u8("event"));
     in.expect("padding of an event", 0, in.u8("padding of an event"));
     int slot = in.u16("slot of an event", slotCount - 1);

@@ -6,11 +6,11 @@
  *       below.
  *   <li>{@code GrantQueue} decides which requests are granted. It is a pure function on a {@code
  *       LockRecord}.
- *   <li>{@code ActiveLockRuns}, {@code LockRun} and {@code LockCommitPlan} commit lock operations
- *       to the store. {@code HeldLock} is the local state of a lock, and {@code LockCache} caches
- *       grants.
- *   <li>{@code LockspaceJoin}, {@code ViewChange} and {@code ViewFollower} maintain the {@code
- *       ViewRecord}, which lists the nodes of the lockspace.
+ *   <li>{@code ActiveLockBatches}, {@code LockOperationBatch} and {@code LockCommitPlan} commit
+ *       lock operations to the store. {@code HeldLock} is the local state of a lock, and {@code
+ *       LockCache} caches grants.
+ *   <li>{@code LockspaceJoin}, {@code ViewChange} and {@code LockspaceViewTracker} maintain the
+ *       {@code ViewRecord}, which lists the nodes of the lockspace.
  *   <li>{@code LockPurge} removes the locks of dead nodes, and {@code LockRecordCleaner} removes
  *       unused records.
  * </ul>

@@ -27,9 +27,13 @@ public interface Arbiter {
       long epoch) {}
 
   /**
-   * Decides whether this node wins the arbitration. If the arbiters of several nodes return true, the first of these nodes becomes the winner. If all nodes lose, they all halt. A node that loses halts if it and the winner cannot reach each other.
+   * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
+   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A node that
+   * loses halts if it and the winner cannot reach each other.
    *
-   * <p>This method is called on the event loop, and the result may be completed on any thread. An exception means that this node loses. If further failures occur before a question is answered, the next question is asked immediately, and the answer to the earlier question is ignored.
+   * <p>This method is called on the event loop, and the result may be completed on any thread. An
+   * exception means that this node loses. If further failures occur before a question is answered,
+   * the next question is asked immediately, and the answer to the earlier question is ignored.
    */
   CompletionStage<Boolean> decide(Question question);
 
@@ -39,7 +43,9 @@ public interface Arbiter {
   }
 
   /**
-   * Returns an arbiter that lets every node win, so that the first node to answer becomes the winner. This policy is safe because a node that still has a session can reach the majority of the ZooKeeper servers, and there is only one such majority.
+   * Returns an arbiter that lets every node win, so that the first node to answer becomes the
+   * winner. This policy is safe because a node that still has a session can reach the majority of
+   * the ZooKeeper servers, and there is only one such majority.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.dlm.member.Arbiter.Question;
-import io.mirrorctl.dlm.member.View.Accusation;
+import io.mirrorctl.dlm.member.ClusterView.Accusation;
 import io.mirrorctl.dlm.member.ViewMember.Vote;
 import java.time.Duration;
 import java.util.HashSet;
@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
  */
 final class Arbitration {
   private final Arbiter arbiter;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Duration timeout;
   private final Duration equaliser;
 
@@ -27,9 +27,9 @@ final class Arbitration {
   private CompletableFuture<Vote> vote = new CompletableFuture<>();
 
   private CompletableFuture<Void> mayWin = new CompletableFuture<>();
-  private View newest = View.EMPTY;
+  private ClusterView newest = ClusterView.EMPTY;
 
-  Arbitration(Arbiter arbiter, GuardedLoop loop, MemberSettings settings) {
+  Arbitration(Arbiter arbiter, FailStopEventLoop loop, MemberSettings settings) {
     this.arbiter = arbiter;
     this.loop = loop;
     this.timeout = settings.arbitrationTimeout();
@@ -40,7 +40,7 @@ final class Arbitration {
    * Returns this node's vote in the regroup of the given view. The vote is meaningless if the
    * regroup has restarted since.
    */
-  CompletableFuture<Vote> vote(View view, Incarnation self) {
+  CompletableFuture<Vote> vote(ClusterView view, Incarnation self) {
     if (!view.arbitrate() || view.epoch() != newest.epoch() || view.isWonBefore()) {
       return CompletableFuture.completedFuture(Vote.NONE);
     }
@@ -77,9 +77,10 @@ final class Arbitration {
   }
 
   /**
-   * Handles a view change. Ends the equaliser delay, which gives the quorum owner a head start, once a node has won. Abandons the vote when the regroup restarts.
+   * Handles a view change. Ends the equaliser delay, which gives the quorum owner a head start,
+   * once a node has won. Abandons the vote when the regroup restarts.
    */
-  void viewChanged(View newer) {
+  void viewChanged(ClusterView newer) {
     if (newer.epoch() != newest.epoch()) {
       vote.complete(Vote.NONE);
     } else if (newer.arbitrationWinner().isPresent()) {
@@ -88,7 +89,7 @@ final class Arbitration {
     newest = newer;
   }
 
-  private static Set<Incarnation> missing(View view) {
+  private static Set<Incarnation> missing(ClusterView view) {
     Set<Incarnation> missing = new HashSet<>(view.dead());
     missing.addAll(view.ids(m -> m.state() == ViewMember.State.QUIET));
     return ImmutableSet.copyOf(missing);

@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.member;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.log.DlmLogger;
-import io.mirrorctl.dlm.member.ViewEntry.Attempt;
-import io.mirrorctl.dlm.member.ViewEntry.Outcome;
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -20,9 +20,13 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The state machine of one incarnation of a node. The state machine reacts to changes of the view, the peers and the node's own lease, from the join until the incarnation ends. {@link Regroup} contains the rules for regroups, and {@link MembershipOperations} implements the operations that callers can request.
+ * The state machine of one incarnation of a node. The state machine reacts to changes of the view,
+ * the peers and the node's own lease, from the join until the incarnation ends. {@link
+ * RegroupRules} contains the rules for regroups, and {@link MembershipOperations} implements the
+ * operations that callers can request.
  *
- * <p>Threading: confined to the event loop, except for the methods that {@link LoopMembership} calls from other threads.
+ * <p>Threading: confined to the event loop, except for the methods that {@link
+ * ThreadSafeMembership} calls from other threads.
  */
 final class ClusterMember {
   private static final System.Logger LOG = DlmLogger.of(ClusterMember.class);
@@ -39,7 +43,7 @@ final class ClusterMember {
 
   private final MemberSettings settings;
   private final MemberPorts ports;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Lease lease;
   private final IoHoldTracker gate;
   private final MembershipOperations services;
@@ -55,12 +59,12 @@ final class ClusterMember {
   private Duration joinLimit = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
   private Heartbeat heartbeat;
-  private volatile ViewMembership membership;
+  private volatile ClusterViewParticipant membership;
 
   ClusterMember(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
     this.ports = ports;
-    this.loop = new GuardedLoop(ports.loop(), this::bug);
+    this.loop = new FailStopEventLoop(ports.loop(), this::bug);
     this.lease = new Lease(ports.env());
     this.gate = new IoHoldTracker(ports.listener());
     this.heartbeat = settings.heartbeat();
@@ -140,7 +144,7 @@ final class ClusterMember {
 
   private void entered(JoinProcedure.Entered entered) {
     heartbeat = entered.heartbeat();
-    membership = new ViewMembership(this, entered);
+    membership = new ClusterViewParticipant(this, entered);
     membership.start(entered.sent());
     LOG.log(Level.INFO, "{0} has entered the membership view", membership.id());
     if (joinTimedOut) {
@@ -165,7 +169,7 @@ final class ClusterMember {
   }
 
   /** Returns a human-readable description of what the regroup is waiting for. */
-  private static String describeRegroupWait(View view) {
+  private static String describeRegroupWait(ClusterView view) {
     var missing = view.ids(m -> m.takesPart() && !m.hasPassed(view.stage()));
     return view.stage() == Stage.PUT_OFF
         ? "%s to be declared dead".formatted(missing)
@@ -176,7 +180,7 @@ final class ClusterMember {
 
   private final class LinkEvents implements MembershipSession.Events {
     @Override
-    public void viewChanged(View view) {
+    public void viewChanged(ClusterView view) {
       if (membership != null) {
         ClusterMember.this.viewChanged(view);
       } else {
@@ -242,7 +246,7 @@ final class ClusterMember {
 
   // Regroups
 
-  private void viewChanged(View view) {
+  private void viewChanged(ClusterView view) {
     if (phase == Phase.OVER) {
       return;
     }
@@ -254,7 +258,7 @@ final class ClusterMember {
     } else if (me.get().state() == ViewMember.State.QUIET) {
       haltWithRecordedCause(
           HaltCode.REMOVED, "the other nodes are continuing without this node: " + view.cause());
-    } else if (Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())) {
+    } else if (RegroupRules.lostByAll(view) || RegroupRules.lostBy(view, membership.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
       membership.viewChanged(view);
@@ -273,7 +277,7 @@ final class ClusterMember {
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
-  private void onRegroupComplete(View view, ViewMember me) {
+  private void onRegroupComplete(ClusterView view, ViewMember me) {
     if (phase == Phase.JOINING && me.state() == ViewMember.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
@@ -373,7 +377,9 @@ final class ClusterMember {
   }
 
   /**
-   * Records the moment at which all I/O of this incarnation has completed after its lease ended. The next incarnation uses the record to confirm that this incarnation no longer writes. The record is made even if this incarnation's event loop has already been closed.
+   * Records the moment at which all I/O of this incarnation has completed after its lease ended.
+   * The next incarnation uses the record to confirm that this incarnation no longer writes. The
+   * record is made even if this incarnation's event loop has already been closed.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -421,7 +427,8 @@ final class ClusterMember {
   }
 
   /**
-   * Returns whether this node is leaving or stopping. A leaving or stopping node must not start anything that other nodes would wait for.
+   * Returns whether this node is leaving or stopping. A leaving or stopping node must not start
+   * anything that other nodes would wait for.
    */
   boolean isLeavingOrStopping() {
     return phase == Phase.LEAVING || phase == Phase.STOPPING;
@@ -455,7 +462,7 @@ final class ClusterMember {
   }
 
   Optional<Incarnation> self() {
-    return Optional.ofNullable(membership).map(ViewMembership::id);
+    return Optional.ofNullable(membership).map(ClusterViewParticipant::id);
   }
 
   /** Returns the session. May be called only after this node has entered the view. */
@@ -463,7 +470,7 @@ final class ClusterMember {
     return membership.link();
   }
 
-  GuardedLoop loop() {
+  FailStopEventLoop loop() {
     return loop;
   }
 
@@ -485,7 +492,7 @@ final class ClusterMember {
   }
 
   /** Returns this node's membership in the view. May be called from any thread. */
-  ViewMembership membership() {
+  ClusterViewParticipant membership() {
     Invariant.check(membership != null, "node %d is not in the view yet", settings.node());
     return membership;
   }
@@ -530,11 +537,11 @@ final class ClusterMember {
     return membership == null ? Duration.ZERO : membership.sessionTimeout();
   }
 
-  View view() {
-    return membership == null ? View.EMPTY : membership.link().view().view();
+  ClusterView view() {
+    return membership == null ? ClusterView.EMPTY : membership.link().view().view();
   }
 
-  ClusterInfo info(View view) {
+  ClusterInfo info(ClusterView view) {
     return new ClusterInfo(
         view.epoch(),
         view.stage(),
@@ -564,14 +571,14 @@ final class ClusterMember {
   }
 
   /** Changes the view, on the condition that this node is still a member. */
-  CompletableFuture<Outcome<Long>> change(UnaryOperator<View> change) {
+  CompletableFuture<Outcome<Long>> change(UnaryOperator<ClusterView> change) {
     return attempt(now -> {
-      View next = change.apply(now);
+      ClusterView next = change.apply(now);
       return new Attempt<>(next, next.epoch());
     });
   }
 
-  <R> CompletableFuture<Outcome<R>> attempt(Function<View, Attempt<R>> change) {
+  <R> CompletableFuture<Outcome<R>> attempt(Function<ClusterView, Attempt<R>> change) {
     StoreOp.Check standing = membership.check();
     return membership
         .link()

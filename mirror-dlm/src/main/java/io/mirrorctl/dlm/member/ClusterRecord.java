@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.List;
@@ -27,19 +27,20 @@ record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) 
     text.line("clock-period-millis", heartbeat.clockPeriodMillis());
     text.line("send-multiple", heartbeat.sendMultiple());
     text.line("receive-multiple", heartbeat.receiveMultiple());
-    RecordText.write(text, parameters);
+    MembershipRecordFormat.write(text, parameters);
     return Bytes.utf8(text.toString());
   }
 
   static ClusterRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    return RecordText.read(path, data, KIND, VERSION, ClusterRecord::read);
+    return MembershipRecordFormat.read(path, data, KIND, VERSION, ClusterRecord::read);
   }
 
   private static ClusterRecord read(TextRecordReader lines) {
     int period = (int) lines.number("clock-period-millis", 0, Integer.MAX_VALUE);
     int send = (int) lines.number("send-multiple", 0, Integer.MAX_VALUE);
     int receive = (int) lines.number("receive-multiple", 0, Integer.MAX_VALUE);
-    return new ClusterRecord(new Heartbeat(period, send, receive), RecordText.parameters(lines));
+    return new ClusterRecord(
+        new Heartbeat(period, send, receive), MembershipRecordFormat.parameters(lines));
   }
 
   /**

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -12,9 +12,12 @@ import java.util.stream.Collectors;
 
 /**
  * The list of a cluster's nodes according to its stored records, for callers that are not members.
- * @param nodes the numbers of all nodes in the view, including nodes that have not been declared dead yet
+ *
+ * @param nodes the numbers of all nodes in the view, including nodes that have not been declared
+ *     dead yet
  * @param unaware the nodes whose release assumes that the name for a node number never changes
- * @param unchanged a store check that succeeds only while this list is current, or empty if no node has ever joined
+ * @param unchanged a store check that succeeds only while this list is current, or empty if no node
+ *     has ever joined
  */
 public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<StoreOp> unchanged) {
   public ClusterRoster {

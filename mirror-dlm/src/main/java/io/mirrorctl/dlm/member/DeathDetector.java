@@ -2,9 +2,9 @@ package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
@@ -15,7 +15,11 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when an unreachable member is declared dead and may be removed from the view. Two conditions must hold. The member's lease must have expired for certain (docs/protocols/membership.md, The lease), and a fence agent or an operator must have confirmed the fence. This class also decides how regroups proceed while the member is neither reachable nor declared dead.
+ * The component that decides when an unreachable member is declared dead and may be removed from
+ * the view. Two conditions must hold. The member's lease must have expired for certain
+ * (docs/protocols/membership.md, The lease), and a fence agent or an operator must have confirmed
+ * the fence. This class also decides how regroups proceed while the member is neither reachable nor
+ * declared dead.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -28,31 +32,39 @@ final class DeathDetector {
       "fencing is required, and no node that is up has a fence agent";
 
   /**
-   * The divisor for the allowed clock drift. A value of 100 means that the clock rates of different nodes are assumed to differ by at most 1%.
+   * The divisor for the allowed clock drift. A value of 100 means that the clock rates of different
+   * nodes are assumed to differ by at most 1%.
    */
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The delay before a fence agent is called for a member that was lost in an outage that also affected other nodes. During the delay, the member can return and confirm that its earlier incarnation can no longer write. Nodes without a fence agent skip the delay, because disk servers reject only the earlier incarnation.
+   * The delay before a fence agent is called for a member that was lost in an outage that also
+   * affected other nodes. During the delay, the member can return and confirm that its earlier
+   * incarnation can no longer write. Nodes without a fence agent skip the delay, because disk
+   * servers reject only the earlier incarnation.
    *
-   * <p>Nodes of the first release neither observe the delay nor give such confirmations, but they accept the confirmations of other nodes.
+   * <p>Nodes of the first release neither observe the delay nor give such confirmations, but they
+   * accept the confirmations of other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
   /** The progress that this node has made in fencing a member. */
   private enum FenceState {
     /**
-     * The fence agent has not been called. Every member is in this state until its lease has expired.
+     * The fence agent has not been called. Every member is in this state until its lease has
+     * expired.
      */
     NOT_ASKED,
 
     /**
-     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and confirm that its earlier incarnation can no longer write.
+     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and confirm
+     * that its earlier incarnation can no longer write.
      */
     GRACE_PERIOD,
 
     /**
-     * The member is an earlier incarnation of this node with requests in flight. The fence agent is never called for such a member.
+     * The member is an earlier incarnation of this node with requests in flight. The fence agent is
+     * never called for such a member.
      */
     WRITES_IN_FLIGHT,
 
@@ -65,9 +77,7 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /**
-     * Returns whether this node has yet to decide whether to call the fence agent.
-     */
+    /** Returns whether this node has yet to decide whether to call the fence agent. */
     boolean isUndecided() {
       return this == NOT_ASKED || this == GRACE_PERIOD;
     }
@@ -107,13 +117,14 @@ final class DeathDetector {
   private final int node;
   private final FenceAgent agent;
   private final MembershipListener listener;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Duration ioMargin;
   private final Duration retry;
   private final Runnable progress;
 
   /**
-   * The fencing evidence for each member of the view. An entry is removed when its member leaves the view, so that late callbacks have no effect.
+   * The fencing evidence for each member of the view. An entry is removed when its member leaves
+   * the view, so that late callbacks have no effect.
    */
   private final Map<Incarnation, Evidence> evidence = new HashMap<>();
 
@@ -129,7 +140,7 @@ final class DeathDetector {
       PeerLiveness peers,
       FencingPolicy fencing,
       MemberPorts ports,
-      GuardedLoop loop,
+      FailStopEventLoop loop,
       MemberSettings settings,
       Runnable progress) {
     this.store = store;
@@ -153,16 +164,17 @@ final class DeathDetector {
    * Returns the members that are unreachable and have not left, whether or not they have been
    * declared dead.
    */
-  List<ViewMember> pending(View view) {
+  List<ViewMember> pending(ClusterView view) {
     return view.members().stream()
         .filter(m -> !m.isOut() && peers.isUnableToRenew(m.id()))
         .toList();
   }
 
   /**
-   * Returns the unreachable members that may be removed from the view. For the other unreachable members, this method starts the timers and the fencing that will allow their removal.
+   * Returns the unreachable members that may be removed from the view. For the other unreachable
+   * members, this method starts the timers and the fencing that will allow their removal.
    */
-  Set<Incarnation> advanceAndGetDead(View view) {
+  Set<Incarnation> advanceAndGetDead(ClusterView view) {
     evidence.keySet().removeIf(id -> view.member(id).isEmpty());
     view.members().forEach(this::awaitEnd);
     return pending(view).stream()
@@ -172,20 +184,27 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the next view, given the members that are unreachable or have left. Members that are declared dead are removed. A regroup continues without the remaining unreachable members if all of them had already paused their I/O, and is otherwise postponed. Fenced members that have to remain in the view are flagged by {@link #marked}. Returns the same view if there is nothing to do.
+   * Returns the next view, given the members that are unreachable or have left. Members that are
+   * declared dead are removed. A regroup continues without the remaining unreachable members if all
+   * of them had already paused their I/O, and is otherwise postponed. Fenced members that have to
+   * remain in the view are flagged by {@link #marked}. Returns the same view if there is nothing to
+   * do.
    */
-  View nextView(View now) {
+  ClusterView nextView(ClusterView now) {
     return marked(nextView(now, advanceAndGetDead(now)));
   }
 
   /**
-   * Returns a view in which each member that can no longer write is flagged as fenced. The confirmation comes from this node's fence agent, or from this node itself for its own earlier incarnations. The other nodes, which may have no agent, then do not need to fence the flagged members.
+   * Returns a view in which each member that can no longer write is flagged as fenced. The
+   * confirmation comes from this node's fence agent, or from this node itself for its own earlier
+   * incarnations. The other nodes, which may have no agent, then do not need to fence the flagged
+   * members.
    */
-  View marked(View now) {
-    View next = now;
+  ClusterView marked(ClusterView now) {
+    ClusterView next = now;
     for (ViewMember member : now.members()) {
       if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {
-        next = Regroup.vouched(next, member.id());
+        next = RegroupRules.fenceConfirmed(next, member.id());
       }
     }
     return next;
@@ -195,9 +214,7 @@ final class DeathDetector {
     return !agent.isNone() && fenceState(id) == FenceState.FENCED;
   }
 
-  /**
-   * Returns the fencing evidence for a member of the view, and creates the entry if necessary.
-   */
+  /** Returns the fencing evidence for a member of the view, and creates the entry if necessary. */
   private Evidence evidenceOf(Incarnation id) {
     return evidence.computeIfAbsent(id, _ -> new Evidence());
   }
@@ -222,7 +239,8 @@ final class DeathDetector {
   }
 
   /**
-   * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this node. Such an incarnation may still have requests in flight.
+   * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this
+   * node. Such an incarnation may still have requests in flight.
    */
   private void awaitEnd(ViewMember member) {
     Incarnation id = member.id();
@@ -235,7 +253,8 @@ final class DeathDetector {
   }
 
   /**
-   * Records that an earlier incarnation can no longer write. This method is called only after the I/O margin has passed, because a disk may still execute a request that failed on a broken path.
+   * Records that an earlier incarnation can no longer write. This method is called only after the
+   * I/O margin has passed, because a disk may still execute a request that failed on a broken path.
    */
   private void markEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -244,7 +263,7 @@ final class DeathDetector {
     }
   }
 
-  private View nextView(View now, Set<Incarnation> sure) {
+  private ClusterView nextView(ClusterView now, Set<Incarnation> sure) {
     List<ViewMember> awaited =
         pending(now).stream()
             .filter(m -> !sure.contains(m.id()) && m.state() != ViewMember.State.QUIET)
@@ -254,20 +273,20 @@ final class DeathDetector {
       boolean left = now.members().stream().anyMatch(ViewMember::isOut);
       return sure.isEmpty() && !(left && atRest) && now.stage() != Stage.PUT_OFF
           ? now
-          : Regroup.begin(now, sure, Optional.empty(), describeDepartures(now, sure));
+          : RegroupRules.begin(now, sure, Optional.empty(), describeDepartures(now, sure));
     }
     Set<Incarnation> quiet =
         awaited.stream()
-            .filter(m -> Regroup.isQuiet(now, m))
+            .filter(m -> RegroupRules.isQuiet(now, m))
             .map(ViewMember::id)
             .collect(Collectors.toUnmodifiableSet());
     if (quiet.size() == awaited.size()) {
-      return Regroup.restart(now, sure, quiet, "without " + names(quiet.stream()));
+      return RegroupRules.restart(now, sure, quiet, "without " + names(quiet.stream()));
     }
     return switch (now.stage()) {
       case HOLD ->
           now.reached() == Stage.HOLD
-              ? Regroup.postpone(
+              ? RegroupRules.postpone(
                   now,
                   quiet,
                   "put off: " + names(awaited.stream().map(ViewMember::id)) + " is away")
@@ -278,15 +297,15 @@ final class DeathDetector {
     };
   }
 
-  private static View passedFor(View now, List<ViewMember> away) {
-    View next = now;
+  private static ClusterView passedFor(ClusterView now, List<ViewMember> away) {
+    ClusterView next = now;
     for (ViewMember member : away) {
-      next = Regroup.passed(next, member.id(), now.epoch(), now.stage(), ViewMember.Vote.NONE);
+      next = RegroupRules.passed(next, member.id(), now.epoch(), now.stage(), ViewMember.Vote.NONE);
     }
     return next;
   }
 
-  private static String describeDepartures(View now, Set<Incarnation> dead) {
+  private static String describeDepartures(ClusterView now, Set<Incarnation> dead) {
     List<Incarnation> left = now.ids(ViewMember::isOut);
     if (dead.isEmpty() && left.isEmpty()) {
       return "goes on";
@@ -337,7 +356,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether this node's fence agent has fenced the member. Calls the agent if fencing is due and has not been requested yet.
+   * Returns whether this node's fence agent has fenced the member. Calls the agent if fencing is
+   * due and has not been requested yet.
    */
   private boolean fenceIfDue(ViewMember member) {
     Incarnation id = member.id();
@@ -394,7 +414,9 @@ final class DeathDetector {
   }
 
   /**
-   * Reads the view again, and calls the fence agent only if no node has confirmed that the member can no longer write. If this node was paused, another node may have stored a confirmation that this node has not seen yet.
+   * Reads the view again, and calls the fence agent only if no node has confirmed that the member
+   * can no longer write. If this node was paused, another node may have stored a confirmation that
+   * this node has not seen yet.
    */
   private void requestFenceUnlessVouched(Incarnation id) {
     loop.when(
@@ -412,7 +434,7 @@ final class DeathDetector {
         });
   }
 
-  private static boolean needsFencing(Entry view, Incarnation id) {
+  private static boolean needsFencing(StoreEntry view, Incarnation id) {
     try {
       return ViewCodec.decode(MembershipZnodes.VIEW, view.data())
           .member(id)

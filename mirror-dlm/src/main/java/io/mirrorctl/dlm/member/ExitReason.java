@@ -5,7 +5,7 @@ package io.mirrorctl.dlm.member;
  * supertype of result statuses and halt codes, which are all listed in
  * docs/reference/exit-codes.md.
  */
-public sealed interface ExitReason permits Status, HaltCode {
+public sealed interface ExitReason permits MembershipResultCode, HaltCode {
   /**
    * Returns the exit status: 0 for success, 1 for failure, 2 for incorrect usage, 3 if the cluster
    * is unreachable, and 4 if the operation was refused to protect data.

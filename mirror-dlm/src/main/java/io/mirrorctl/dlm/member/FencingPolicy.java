@@ -1,26 +1,30 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * This node's copy of the cluster-wide setting that determines whether fencing is required. If fencing is required, a node is declared dead only after a fence agent or an operator has confirmed that the node can no longer write. The setting changes only together with the view, so a node that commits a view change follows the latest setting.
+ * This node's copy of the cluster-wide setting that determines whether fencing is required. If
+ * fencing is required, a node is declared dead only after a fence agent or an operator has
+ * confirmed that the node can no longer write. The setting changes only together with the view, so
+ * a node that commits a view change follows the latest setting.
  *
- * <p>Nodes of the first release ignore this setting. Such a node waits for its own fence agent, and does not wait if it has no agent. {@code mirrorctl nodes} and the log list such nodes.
+ * <p>Nodes of the first release ignore this setting. Such a node waits for its own fence agent, and
+ * does not wait if it has no agent. {@code mirrorctl nodes} and the log list such nodes.
  *
  * <p>Threading: confined to the event loop.
  */
 final class FencingPolicy {
 
   private final Store store;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Runnable onKnown;
   private final Consumer<String> onBroken;
-  private Optional<Entry> entry = Optional.empty();
+  private Optional<StoreEntry> entry = Optional.empty();
   private boolean required;
   private boolean stale = true;
   private boolean reading;
@@ -31,7 +35,7 @@ final class FencingPolicy {
    * @param onKnown called whenever the setting becomes known
    * @param onBroken called with the reason if the entry cannot be used
    */
-  FencingPolicy(Store store, GuardedLoop loop, Runnable onKnown, Consumer<String> onBroken) {
+  FencingPolicy(Store store, FailStopEventLoop loop, Runnable onKnown, Consumer<String> onBroken) {
     this.store = store;
     this.loop = loop;
     this.onKnown = onKnown;
@@ -64,7 +68,7 @@ final class FencingPolicy {
         });
   }
 
-  private void found(Optional<Entry> found) {
+  private void found(Optional<StoreEntry> found) {
     try {
       required =
           found.isPresent()

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
 /**
@@ -19,7 +19,7 @@ record FencingRecord(boolean required) {
   }
 
   static FencingRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    return RecordText.read(path, data, KIND, VERSION, FencingRecord::read);
+    return MembershipRecordFormat.read(path, data, KIND, VERSION, FencingRecord::read);
   }
 
   private static FencingRecord read(TextRecordReader lines) {

@@ -1,15 +1,15 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Moment;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.member.ViewEntry.Attempt;
-import io.mirrorctl.dlm.member.ViewEntry.Outcome;
+import io.mirrorctl.core.env.DualClockTimestamp;
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
@@ -22,7 +22,10 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure that takes a node from opening a ZooKeeper session to entering the view. The procedure stores or inherits the cluster's settings, and waits until dead nodes can be removed. The node then enters the view in a single commit, which also creates its member and lease entries. {@link ClusterMember} handles all later steps.
+ * The procedure that takes a node from opening a ZooKeeper session to entering the view. The
+ * procedure stores or inherits the cluster's settings, and waits until dead nodes can be removed.
+ * The node then enters the view in a single commit, which also creates its member and lease
+ * entries. {@link ClusterMember} handles all later steps.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -34,7 +37,8 @@ final class JoinProcedure {
    * @param sent the time at which the entering commit was sent, which counts as the first lease
    *     renewal
    */
-  record Entered(Incarnation id, MembershipSession link, Heartbeat heartbeat, Moment sent) {}
+  record Entered(
+      Incarnation id, MembershipSession link, Heartbeat heartbeat, DualClockTimestamp sent) {}
 
   /** The outcome of one attempt to enter the view. */
   private sealed interface Step {
@@ -59,7 +63,7 @@ final class JoinProcedure {
 
   private final MemberSettings settings;
   private final MemberPorts ports;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Lease lease;
   private final MembershipSession.Events events;
   private final CompletableFuture<Entered> entered = new CompletableFuture<>();
@@ -69,7 +73,7 @@ final class JoinProcedure {
   private boolean open;
   private ClusterRecord cluster;
   private int clusterVersion;
-  private Moment sent;
+  private DualClockTimestamp sent;
   private boolean trying;
 
   /** Whether this node may already be in the view without having received the confirmation. */
@@ -84,7 +88,7 @@ final class JoinProcedure {
   JoinProcedure(
       MemberSettings settings,
       MemberPorts ports,
-      GuardedLoop loop,
+      FailStopEventLoop loop,
       Lease lease,
       MembershipSession.Events events) {
     this.settings = settings;
@@ -138,7 +142,8 @@ final class JoinProcedure {
   }
 
   /**
-   * Handles the expiry of the join timeout. If the node later learns that it entered the view despite the timeout, the node must leave.
+   * Handles the expiry of the join timeout. If the node later learns that it entered the view
+   * despite the timeout, the node must leave.
    */
   void timeout(Duration limit) {
     timeLimit = Optional.of(limit);
@@ -256,7 +261,7 @@ final class JoinProcedure {
             .commit(
                 List.of(
                     create(MembershipZnodes.CLUSTER, ClusterRecord.of(settings).encode()),
-                    create(MembershipZnodes.VIEW, ViewCodec.encode(View.EMPTY)),
+                    create(MembershipZnodes.VIEW, ViewCodec.encode(ClusterView.EMPTY)),
                     create(MembershipZnodes.NODES, Bytes.EMPTY),
                     create(MembershipZnodes.LEASES, Bytes.EMPTY))),
         unlessFinished(result -> {
@@ -275,7 +280,7 @@ final class JoinProcedure {
     return new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private void settingsRead(Entry entry) {
+  private void settingsRead(StoreEntry entry) {
     try {
       cluster = ClusterRecord.decode(MembershipZnodes.CLUSTER, entry.data());
     } catch (UnreadableRecordException e) {
@@ -294,8 +299,8 @@ final class JoinProcedure {
         }));
   }
 
-  private void viewRead(Entry entry) {
-    View found;
+  private void viewRead(StoreEntry entry) {
+    ClusterView found;
     try {
       found = ViewCodec.decode(MembershipZnodes.VIEW, entry.data());
     } catch (UnreadableRecordException e) {
@@ -331,7 +336,7 @@ final class JoinProcedure {
     loop.when(link.view().change(this::attempt), this::onAttemptResult);
   }
 
-  private Attempt<Step> attempt(View now) {
+  private Attempt<Step> attempt(ClusterView now) {
     Optional<ViewMember> self =
         now.node(settings.node()).filter(m -> m.session() == link.store().sessionId());
     if (self.isPresent()) {
@@ -342,7 +347,7 @@ final class JoinProcedure {
     }
     PeerLiveness peers = link.peers();
     Set<Incarnation> sure = link.deaths().advanceAndGetDead(now);
-    View marked = link.deaths().marked(now);
+    ClusterView marked = link.deaths().marked(now);
     if (!marked.equals(now)) {
       return new Attempt<>(marked, new Step.Marked());
     }
@@ -374,7 +379,8 @@ final class JoinProcedure {
           peers.hasRenewed(same.get())
               ? new Step.Fault(
                   same.get()
-                      + " is up: two nodes cannot have the same number; stop one of them," + " or give it another name")
+                      + " is up: two nodes cannot have the same number; stop one of them,"
+                      + " or give it another name")
               : new Step.Wait(
                   same.get() + " has a session, but it is not known yet whether it is alive"));
     }
@@ -396,7 +402,7 @@ final class JoinProcedure {
     return member.id().node() == settings.node();
   }
 
-  private Attempt<Step> enter(View now, Set<Incarnation> dead, boolean first) {
+  private Attempt<Step> enter(ClusterView now, Set<Incarnation> dead, boolean first) {
     var id = new Incarnation(settings.node(), now.nextIncarnation());
     Store store = link.store();
     long timeoutMillis = store.sessionTimeout().toMillis();
@@ -417,8 +423,8 @@ final class JoinProcedure {
     if (!ports.fence().isNone() && !link.fencing().isRequired()) {
       guards.add(link.fencing().change(true));
     }
-    View next =
-        Regroup.begin(
+    ClusterView next =
+        RegroupRules.begin(
             now,
             dead,
             Optional.of(ViewMember.joining(id, store.sessionId(), timeoutMillis)),

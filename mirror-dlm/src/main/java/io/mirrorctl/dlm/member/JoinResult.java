@@ -6,13 +6,13 @@ import java.time.Duration;
 public sealed interface JoinResult {
 
   /** Returns the status with which a program can exit for this result. */
-  default Status status() {
+  default MembershipResultCode status() {
     return switch (this) {
-      case Joined _ -> Status.JOINED;
-      case Already _ -> Status.ALREADY;
-      case Timeout _ -> Status.TIMEOUT;
-      case Transient _ -> Status.TRANSIENT;
-      case Fault _ -> Status.FAULT;
+      case Joined _ -> MembershipResultCode.JOINED;
+      case Already _ -> MembershipResultCode.ALREADY;
+      case Timeout _ -> MembershipResultCode.TIMEOUT;
+      case Transient _ -> MembershipResultCode.TRANSIENT;
+      case Fault _ -> MembershipResultCode.FAULT;
     };
   }
 

@@ -1,16 +1,23 @@
 package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import java.time.Duration;
 import java.time.InstantSource;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. That time is measured on both the monotonic clock and the wall clock, and the earlier expiry applies. A process that was suspended therefore finds its lease expired before it does anything else. Setting the wall clock back to before the last renewal also invalidates the lease until the next renewal, because the age of the lease is then unknown.
+ * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. That time is
+ * measured on both the monotonic clock and the wall clock, and the earlier expiry applies. A
+ * process that was suspended therefore finds its lease expired before it does anything else.
+ * Setting the wall clock back to before the last renewal also invalidates the lease until the next
+ * renewal, because the age of the lease is then unknown.
  *
- * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease does not protect against a pause between the check and the system call, or against a machine whose clocks were both stopped.
+ * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
+ * does not protect against a pause between the check and the system call, or against a machine
+ * whose clocks were both stopped.
  */
 public final class Lease {
   private final Ticker ticker;
@@ -18,7 +25,7 @@ public final class Lease {
   private volatile Duration length = Duration.ZERO;
 
   /** The time at which the last acknowledged renewal was sent, or null if there was none. */
-  private volatile @Nullable Moment renewed;
+  private volatile @Nullable DualClockTimestamp renewed;
 
   private volatile boolean ended;
 
@@ -33,10 +40,13 @@ public final class Lease {
   }
 
   /**
-   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No other node acquires this node's locks before the lease expires. Before starting an operation that relies on a lock, a caller should therefore check that the remaining time exceeds the duration of the operation.
+   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No
+   * other node acquires this node's locks before the lease expires. Before starting an operation
+   * that relies on a lock, a caller should therefore check that the remaining time exceeds the
+   * duration of the operation.
    */
   public Duration remaining() {
-    Moment sent = renewed;
+    DualClockTimestamp sent = renewed;
     if (ended || sent == null) {
       return Duration.ZERO;
     }
@@ -50,8 +60,8 @@ public final class Lease {
   }
 
   /** Returns the current time of both clocks. */
-  Moment now() {
-    return Moment.now(ticker, wallClock);
+  DualClockTimestamp now() {
+    return DualClockTimestamp.now(ticker, wallClock);
   }
 
   void setLength(Duration leaseLength) {
@@ -59,7 +69,7 @@ public final class Lease {
   }
 
   /** Records that a renewal that was sent at the given time has been acknowledged. */
-  void renewed(Moment sent) {
+  void renewed(DualClockTimestamp sent) {
     renewed = sent;
   }
 

@@ -1,20 +1,22 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
 
 /**
- * The component that renews this node's lease periodically. A renewal writes the node's lease entry, and succeeds only if the node's member entry is unmodified. At most one renewal is in flight at a time.
+ * The component that renews this node's lease periodically. A renewal writes the node's lease
+ * entry, and succeeds only if the node's member entry is unmodified. At most one renewal is in
+ * flight at a time.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -29,7 +31,7 @@ final class LeaseRenewer {
      *
      * @param sent the time at which the renewal was sent
      */
-    void renewed(Moment sent);
+    void renewed(DualClockTimestamp sent);
 
     /** Called when the lease has expired. A later renewal may make it valid again. */
     void leaseExpired();
@@ -42,7 +44,7 @@ final class LeaseRenewer {
   }
 
   private final Store store;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Incarnation self;
   private final Lease lease;
   private final Duration interval;
@@ -61,7 +63,7 @@ final class LeaseRenewer {
 
   LeaseRenewer(
       Store store,
-      GuardedLoop loop,
+      FailStopEventLoop loop,
       Incarnation self,
       Lease lease,
       Duration interval,
@@ -87,7 +89,7 @@ final class LeaseRenewer {
    * Starts the periodic renewals. The commit that created the lease entry counts as the first
    * renewal.
    */
-  void start(Moment created) {
+  void start(DualClockTimestamp created) {
     lease.renewed(created);
     loop.after(interval, this::tick);
     loop.after(lease.remaining(), this::checkExpiry);
@@ -104,7 +106,7 @@ final class LeaseRenewer {
     }
     inFlight = true;
     requestedCommits++;
-    Moment sent = lease.now();
+    DualClockTimestamp sent = lease.now();
     loop.when(
         store.commit(
             List.of(
@@ -136,7 +138,7 @@ final class LeaseRenewer {
     loop.after(left.isPositive() ? left : interval, this::checkExpiry);
   }
 
-  private void onCommitResult(Moment sent, CommitResult result, Throwable failure) {
+  private void onCommitResult(DualClockTimestamp sent, CommitResult result, Throwable failure) {
     inFlight = false;
     if (stopped) {
       return;
@@ -149,7 +151,7 @@ final class LeaseRenewer {
       case null -> refused(failure);
       case CommitResult.Committed _ -> {
         refusal = "";
-        version = Versions.next(version);
+        version = EntryVersions.next(version);
         count++;
         lease.renewed(sent);
         listener.renewed(sent);

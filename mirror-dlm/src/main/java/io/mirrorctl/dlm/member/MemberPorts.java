@@ -21,9 +21,7 @@ public record MemberPorts(
     FenceAgent fence,
     PastIncarnations past) {
 
-  /**
-   * Creates the dependencies for a node that has no record of its earlier incarnations.
-   */
+  /** Creates the dependencies for a node that has no record of its earlier incarnations. */
   public MemberPorts(
       Loop loop,
       Env env,

@@ -2,13 +2,15 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 import java.util.SortedMap;
 
 /**
- * The content of a member's ephemeral entry. The member writes its own description into the entry, and a node that ejects the member adds the reason. See docs/reference/formats.md.
+ * The content of a member's ephemeral entry. The member writes its own description into the entry,
+ * and a node that ejects the member adds the reason. See docs/reference/formats.md.
+ *
  * @param poison which node ejected the member and why; empty if the member has not been ejected
  */
 record MemberRecord(
@@ -34,24 +36,24 @@ record MemberRecord(
 
   Bytes encode() {
     var text = new TextRecordReader.Writer(KIND, VERSION);
-    text.line("id", RecordText.word(id));
+    text.line("id", MembershipRecordFormat.word(id));
     text.line("session-timeout-millis", timeoutMillis);
     text.line("lease-millis", ViewMember.leaseLength(timeoutMillis).toMillis());
-    RecordText.write(text, parameters);
+    MembershipRecordFormat.write(text, parameters);
     poison.ifPresent(why -> text.line("poison", why));
     return Bytes.utf8(text.toString());
   }
 
   static MemberRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    return RecordText.read(path, data, KIND, VERSION, MemberRecord::read);
+    return MembershipRecordFormat.read(path, data, KIND, VERSION, MemberRecord::read);
   }
 
   private static MemberRecord read(TextRecordReader lines) {
-    Incarnation id = RecordText.incarnation(lines, lines.value("id"));
+    Incarnation id = MembershipRecordFormat.incarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
     long lease = ViewMember.leaseLength(timeout).toMillis();
     lines.number("lease-millis", lease, lease);
-    SortedMap<String, String> parameters = RecordText.parameters(lines);
+    SortedMap<String, String> parameters = MembershipRecordFormat.parameters(lines);
     Optional<String> poison =
         lines.at("poison") ? Optional.of(lines.value("poison")) : Optional.empty();
     return new MemberRecord(id, timeout, parameters, poison);

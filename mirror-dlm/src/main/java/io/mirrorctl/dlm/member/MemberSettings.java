@@ -11,15 +11,23 @@ import java.util.regex.Pattern;
 
 /**
  * The settings with which a node joins a cluster.
+ *
  * @param node the configured, permanent node number, 1 to {@code maxNodes}
  * @param maxNodes the highest node number; must be the same on all nodes
  * @param version the version of the protocol between the nodes; must be the same on all nodes
- * @param parameters further values that must be the same on all nodes; a key consists of lowercase letters, digits, dots and dashes, and a value is a single line
- * @param heartbeat used if this node is the first member; otherwise the node inherits the cluster's heartbeat
- * @param ioMargin how long after the lease has expired an I/O that was submitted under the lease may still take effect; must be the same on all nodes
- * @param stageLimit the time within which a member must pass a stage of a regroup, or else be ejected
- * @param arbitrationTimeout the time after which an arbiter that has not responded counts as having refused
- * @param equaliser the minimum delay between asking the arbiter and accepting its approval, unless this node is the quorum owner. The delay lets the quorum owner win when the arbiter would approve either side
+ * @param parameters further values that must be the same on all nodes; a key consists of lowercase
+ *     letters, digits, dots and dashes, and a value is a single line
+ * @param heartbeat used if this node is the first member; otherwise the node inherits the cluster's
+ *     heartbeat
+ * @param ioMargin how long after the lease has expired an I/O that was submitted under the lease
+ *     may still take effect; must be the same on all nodes
+ * @param stageLimit the time within which a member must pass a stage of a regroup, or else be
+ *     ejected
+ * @param arbitrationTimeout the time after which an arbiter that has not responded counts as having
+ *     refused
+ * @param equaliser the minimum delay between asking the arbiter and accepting its approval, unless
+ *     this node is the quorum owner. The delay lets the quorum owner win when the arbiter would
+ *     approve either side
  * @param fenceRetry the delay before a fence agent that responded "not yet" is called again
  */
 public record MemberSettings(

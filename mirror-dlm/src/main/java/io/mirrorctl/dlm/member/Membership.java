@@ -44,7 +44,7 @@ public interface Membership extends AutoCloseable {
 
   /** Creates a membership that has not joined the cluster yet. */
   static Membership of(MemberSettings settings, MemberPorts ports) {
-    return new LoopMembership(new ClusterMember(settings, ports));
+    return new ThreadSafeMembership(new ClusterMember(settings, ports));
   }
 
   /**
@@ -66,7 +66,9 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> leave();
 
   /**
-   * Prepares for a shutdown of the host. This method works like {@link #leave}, except that the node remains visible in the view until its session ends. The node stops taking part in regroups, so other nodes no longer wait for it.
+   * Prepares for a shutdown of the host. This method works like {@link #leave}, except that the
+   * node remains visible in the view until its session ends. The node stops taking part in
+   * regroups, so other nodes no longer wait for it.
    */
   CompletableFuture<ServiceResult> shutdown();
 
@@ -97,7 +99,10 @@ public interface Membership extends AutoCloseable {
   void halt(String reason);
 
   /**
-   * Reports that this node cannot reach another node, and starts a regroup to test whether that node still responds. A node that does not respond is ejected when the time limit for the stage expires. If the two nodes are the only members, or half of the view has been reported unreachable, the {@link Arbiter} decides which nodes keep running.
+   * Reports that this node cannot reach another node, and starts a regroup to test whether that
+   * node still responds. A node that does not respond is ejected when the time limit for the stage
+   * expires. If the two nodes are the only members, or half of the view has been reported
+   * unreachable, the {@link Arbiter} decides which nodes keep running.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
@@ -111,7 +116,12 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> forceRegroup(String reason);
 
   /**
-   * Sets whether the whole cluster requires fencing. If fencing is required, every node declares a peer dead only after a fence agent or an operator has confirmed the fence. This rule also applies to nodes without a fence agent. The requirement is enabled when a node with a fence agent joins, and remains enabled until this method disables it. A request to disable the requirement is rejected while any node has a fence agent.
+   * Sets whether the whole cluster requires fencing. If fencing is required, every node declares a
+   * peer dead only after a fence agent or an operator has confirmed the fence. This rule also
+   * applies to nodes without a fence agent. The requirement is enabled when a node with a fence
+   * agent joins, and remains enabled until this method disables it. A request to disable the
+   * requirement is rejected while any node has a fence agent.
+   *
    * @return a future that completes when all nodes apply the setting
    */
   CompletableFuture<ServiceResult> requireFencing(boolean required);
@@ -146,12 +156,18 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. While there is no owner, any member can assign ownership to itself or to another active member. Once there is an owner, only the owner can transfer ownership. If a regroup with an arbitration overlaps the request, only the winner of that arbitration can become the owner. A request for another node is then rejected, and the result names the winner.
+   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. While
+   * there is no owner, any member can assign ownership to itself or to another active member. Once
+   * there is an owner, only the owner can transfer ownership. If a regroup with an arbitration
+   * overlaps the request, only the winner of that arbitration can become the owner. A request for
+   * another node is then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
-   * Releases ownership of the quorum, which then has no owner until a member claims it. The request is rejected if this node is not the owner, in which case the result names the owner. The request is also rejected during a regroup that has not chosen a winner yet.
+   * Releases ownership of the quorum, which then has no owner until a member claims it. The request
+   * is rejected if this node is not the owner, in which case the result names the owner. The
+   * request is also rejected during a regroup that has not chosen a winner yet.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
@@ -174,12 +190,16 @@ public interface Membership extends AutoCloseable {
   Store store();
 
   /**
-   * Registers a task that runs on the event loop after each future change of {@link Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses such a task to notify its lockspaces through {@code Lockspace::nodesGone}.
+   * Registers a task that runs on the event loop after each future change of {@link
+   * Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses such a
+   * task to notify its lockspaces through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 
   /**
-   * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This method has no effect after a leave. After a halt, the method has no effect if all I/O has completed or completes soon.
+   * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This
+   * method has no effect after a leave. After a halt, the method has no effect if all I/O has
+   * completed or completes soon.
    */
   @Override
   void close();

@@ -5,9 +5,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A listener through which an application receives the events of a node's cluster membership. The listener is called on the membership's event loop and must not block. A callback must run slow work on another thread, and may complete the returned stage from any thread. Every member of the cluster receives the same events in the same order, and no member enters the next stage of a regroup until all members have completed the previous stage.
+ * A listener through which an application receives the events of a node's cluster membership. The
+ * listener is called on the membership's event loop and must not block. A callback must run slow
+ * work on another thread, and may complete the returned stage from any thread. Every member of the
+ * cluster receives the same events in the same order, and no member enters the next stage of a
+ * regroup until all members have completed the previous stage.
  *
- * <p>If a callback throws an exception or completes its stage exceptionally, the node halts with {@link HaltCode#CALLBACK_FAILED}, unless the regroup has been restarted in the meantime ({@link #regroupRestarted}). A node that does not complete a stage in time is ejected.
+ * <p>If a callback throws an exception or completes its stage exceptionally, the node halts with
+ * {@link HaltCode#CALLBACK_FAILED}, unless the regroup has been restarted in the meantime ({@link
+ * #regroupRestarted}). A node that does not complete a stage in time is ejected.
  */
 public interface MembershipListener {
 
@@ -68,20 +74,32 @@ public interface MembershipListener {
   }
 
   /**
-   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still paused, but this callback may write to shared disks. The callback therefore runs only when no other node can still write under an earlier view; otherwise, two superblocks with the same event count could differ.
+   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
+   * paused, but this callback may write to shared disks. The callback therefore runs only when no
+   * other node can still write under an earlier view; otherwise, two superblocks with the same
+   * event count could differ.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * Called when the regroup has restarted with the given epoch while a stage callback is running on this node or has just finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup restarts when a node joins or goes down, so a callback that waits for another member may be waiting for a dead member. Such a callback must complete immediately, either normally or exceptionally, because the next stage cannot begin before the callback completes. A failure of that callback is ignored, and all stages are then repeated.
+   * Called when the regroup has restarted with the given epoch while a stage callback is running on
+   * this node or has just finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst},
+   * {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup restarts when a node
+   * joins or goes down, so a callback that waits for another member may be waiting for a dead
+   * member. Such a callback must complete immediately, either normally or exceptionally, because
+   * the next stage cannot begin before the callback completes. A failure of that callback is
+   * ignored, and all stages are then repeated.
    */
   default void regroupRestarted(long epoch) {}
 
   /**
-   * Called when this incarnation has halted. The node has lost its locks and must not write anything more. This is the last call to the listener.
-   * @return a stage that completes when all I/O has completed. If the session is still alive, the node then leaves immediately, and the other nodes need not wait for its lease to expire
+   * Called when this incarnation has halted. The node has lost its locks and must not write
+   * anything more. This is the last call to the listener.
+   *
+   * @return a stage that completes when all I/O has completed. If the session is still alive, the
+   *     node then leaves immediately, and the other nodes need not wait for its lease to expire
    */
   default CompletionStage<Void> halted(HaltCode code, String text) {
     return CompletableFuture.completedFuture(null);

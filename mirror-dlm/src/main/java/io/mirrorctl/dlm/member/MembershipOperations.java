@@ -3,14 +3,14 @@ package io.mirrorctl.dlm.member;
 import static io.mirrorctl.dlm.member.Diagnostics.Agent.NOT_KNOWN;
 
 import io.mirrorctl.dlm.member.ClusterMember.Phase;
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.member.Membership.Vouch;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.member.ViewEntry.Attempt;
-import io.mirrorctl.dlm.member.ViewEntry.Outcome;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.List;
@@ -22,13 +22,14 @@ import java.util.function.Function;
 import java.util.stream.Collectors;
 
 /**
- * The implementation of the operations that callers can request from a cluster member, such as leave, eject and regroup.
+ * The implementation of the operations that callers can request from a cluster member, such as
+ * leave, eject and regroup.
  *
  * <p>Threading: confined to the event loop.
  */
 final class MembershipOperations {
   private final ClusterMember member;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private CompletableFuture<ServiceResult> pendingDeparture = new CompletableFuture<>();
 
   MembershipOperations(ClusterMember member) {
@@ -56,7 +57,7 @@ final class MembershipOperations {
               link.view()
                   .change(now ->
                       new Attempt<>(
-                          Regroup.out(now, self, ViewMember.State.LEFT),
+                          RegroupRules.out(now, self, ViewMember.State.LEFT),
                           List.of(new StoreOp.Delete(MembershipZnodes.node(self), 0)),
                           now.epoch())),
               outcome -> left(outcome, result));
@@ -130,14 +131,16 @@ final class MembershipOperations {
         "stop",
         () ->
             loop.when(
-                member.change(now -> Regroup.stopping(now, self)),
+                member.change(now -> RegroupRules.stopping(now, self)),
                 outcome ->
                     result.complete(answer(outcome, self + " no longer takes part in regroups"))));
     return result;
   }
 
   /**
-   * Records the halt in the view, so that no other node has to wait for this node's lease to expire, and then ends the session. This method is called after a halt, once no I/O can take effect any more. The session ends even if the halt cannot be recorded.
+   * Records the halt in the view, so that no other node has to wait for this node's lease to
+   * expire, and then ends the session. This method is called after a halt, once no I/O can take
+   * effect any more. The session ends even if the halt cannot be recorded.
    */
   void recordHaltAndClose(MembershipSession link) {
     Incarnation self = member.self().orElseThrow();
@@ -153,7 +156,7 @@ final class MembershipOperations {
               link.view()
                   .change(now ->
                       new Attempt<>(
-                          Regroup.out(now, self, ViewMember.State.HALTED),
+                          RegroupRules.out(now, self, ViewMember.State.HALTED),
                           List.of(guard),
                           now.epoch())),
               _ -> link.close());
@@ -189,7 +192,7 @@ final class MembershipOperations {
         vouch == Vouch.NO
             ? done(new ServiceResult.Done(0, ""))
             : member
-                .change(now -> Regroup.vouched(now, victim))
+                .change(now -> RegroupRules.fenceConfirmed(now, victim))
                 .thenApply(
                     outcome -> answer(outcome, victim + " is confirmed as fenced by the operator"));
     return word.thenCompose(
@@ -201,11 +204,12 @@ final class MembershipOperations {
   }
 
   /**
-   * Marks the entry of the given member as ejected, so that the member can no longer renew its lease.
+   * Marks the entry of the given member as ejected, so that the member can no longer renew its
+   * lease.
    */
   CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();
-    poison(victim, Regroup.shortened(why), result);
+    poison(victim, RegroupRules.shortened(why), result);
     return result;
   }
 
@@ -229,7 +233,7 @@ final class MembershipOperations {
   private void put(
       Store store,
       Incarnation victim,
-      Entry entry,
+      StoreEntry entry,
       String why,
       CompletableFuture<ServiceResult> result) {
     MemberRecord record;
@@ -282,17 +286,18 @@ final class MembershipOperations {
               accused + " is already known to be unreachable and will be removed"));
     }
     return member
-        .change(now -> Regroup.accused(now, self, accused))
+        .change(now -> RegroupRules.accused(now, self, accused))
         .thenApply(outcome -> answer(outcome, accused + " must now show that it still responds"));
   }
 
   CompletableFuture<ServiceResult> forceRegroup(String reason) {
-    Optional<ServiceResult> refusal = refusal().or(() -> unsettled(member.view()));
+    Optional<ServiceResult> refusal = refusal().or(() -> regroupRejection(member.view()));
     if (refusal.isPresent()) {
       return done(refusal.get());
     }
     return afterRegroup(
-        member.change(now -> Regroup.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
+        member.change(
+            now -> RegroupRules.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
         outcome -> answer(outcome, "the regroup has finished"));
   }
 
@@ -301,7 +306,7 @@ final class MembershipOperations {
     if (refusal.isPresent()) {
       return done(refusal.get());
     }
-    var change = new FencingChange(member, required);
+    var change = new FencingPolicyChange(member, required);
     return afterRegroup(member.attempt(change::attempt), change::answer);
   }
 
@@ -309,7 +314,7 @@ final class MembershipOperations {
    * Returns a rejection if no regroup may be started because a member is unreachable but has not
    * been declared dead.
    */
-  Optional<ServiceResult> unsettled(View view) {
+  Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector deaths = member.link().deaths();
     return deaths.pending(view).stream()
         .filter(ViewMember::takesPart)
@@ -350,7 +355,7 @@ final class MembershipOperations {
   }
 
   Diagnostics diagnostics() {
-    View view = member.view();
+    ClusterView view = member.view();
     List<Diagnostics.Peer> peers = List.of();
     if (member.self().isPresent()) {
       MembershipSession link = member.link();

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.concurrent.CompletableFuture;
 
@@ -16,7 +16,7 @@ final class MembershipSession {
 
   /** The events that the node receives until the session is closed. */
   interface Events {
-    void viewChanged(View view);
+    void viewChanged(ClusterView view);
 
     void viewBroken(String why);
 
@@ -31,9 +31,9 @@ final class MembershipSession {
   }
 
   private final Store store;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Events events;
-  private final ViewEntry view;
+  private final ClusterViewStore view;
   private final PeerLiveness peers;
   private final FencingPolicy fencing;
   private final DeathDetector deaths;
@@ -41,14 +41,18 @@ final class MembershipSession {
   private boolean suspended;
 
   MembershipSession(
-      Store store, GuardedLoop loop, MemberSettings settings, MemberPorts ports, Events events) {
+      Store store,
+      FailStopEventLoop loop,
+      MemberSettings settings,
+      MemberPorts ports,
+      Events events) {
     this.store = store;
     this.loop = loop;
     this.events = events;
     peers = new PeerLiveness(store, loop, ports.env().ticker(), this::peersChanged);
     fencing = new FencingPolicy(store, loop, this::peersChanged, this::broken);
     deaths = new DeathDetector(store, peers, fencing, ports, loop, settings, this::peersChanged);
-    view = new ViewEntry(store, loop, this::viewChanged, this::broken);
+    view = new ClusterViewStore(store, loop, this::viewChanged, this::broken);
     store.onSession(this::session);
   }
 
@@ -56,7 +60,7 @@ final class MembershipSession {
     return store;
   }
 
-  ViewEntry view() {
+  ClusterViewStore view() {
     return view;
   }
 
@@ -78,7 +82,8 @@ final class MembershipSession {
   }
 
   /**
-   * Starts watching the cluster's entries. The returned future completes once the watch is registered, so that no change can be missed. A read of the view starts at that point.
+   * Starts watching the cluster's entries. The returned future completes once the watch is
+   * registered, so that no change can be missed. A read of the view starts at that point.
    */
   CompletableFuture<Void> open() {
     return store
@@ -90,7 +95,9 @@ final class MembershipSession {
   }
 
   /**
-   * Returns a future that completes when this node has seen every change that happened before this call, including changes that only other nodes had observed. The future also completes when the session ends.
+   * Returns a future that completes when this node has seen every change that happened before this
+   * call, including changes that only other nodes had observed. The future also completes when the
+   * session ends.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();
@@ -99,7 +106,8 @@ final class MembershipSession {
   }
 
   /**
-   * Waits for the reads that earlier changes triggered. This method sends one more read and waits for it, which suffices because reads complete in order.
+   * Waits for the reads that earlier changes triggered. This method sends one more read and waits
+   * for it, which suffices because reads complete in order.
    */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.when(
@@ -123,7 +131,7 @@ final class MembershipSession {
     }
   }
 
-  private void onChange(Change change) {
+  private void onChange(StoreChangeEvent change) {
     if (closed) {
       return;
     }
@@ -136,7 +144,7 @@ final class MembershipSession {
     }
   }
 
-  private void viewChanged(View newer) {
+  private void viewChanged(ClusterView newer) {
     peers.follow(newer);
     if (!closed) {
       events.viewChanged(newer);

@@ -6,7 +6,10 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A record of a node's earlier incarnations in this process, which tracks when the last I/O request of each incarnation completed. The node uses this record to confirm that an earlier incarnation no longer writes, so that no fence agent is needed. The record outlives incarnations, but not the process.
+ * A record of a node's earlier incarnations in this process, which tracks when the last I/O request
+ * of each incarnation completed. The node uses this record to confirm that an earlier incarnation
+ * no longer writes, so that no fence agent is needed. The record outlives incarnations, but not the
+ * process.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -14,7 +17,8 @@ public final class PastIncarnations {
   private static final int MAX_INCARNATIONS = 100;
 
   /**
-   * The key that identifies an incarnation. The session ID distinguishes incarnations that have the same numbers in different ZooKeeper ensembles.
+   * The key that identifies an incarnation. The session ID distinguishes incarnations that have the
+   * same numbers in different ZooKeeper ensembles.
    */
   private record IncarnationKey(Incarnation id, long session) {}
 

@@ -2,10 +2,10 @@ package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Ticker;
 import com.google.common.collect.Comparators;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.store.Change;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -14,11 +14,18 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A tracker of the members' liveness as seen by this node. The tracker records when each member last renewed its lease, and which members can no longer renew because their session has ended or they were ejected.
+ * A tracker of the members' liveness as seen by this node. The tracker records when each member
+ * last renewed its lease, and which members can no longer renew because their session has ended or
+ * they were ejected.
  *
- * <p>A member always sends a renewal before this node is notified of that renewal. Any renewal that this node may have missed was sent before this node connected or reconnected. A lease has therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the lease.
+ * <p>A member always sends a renewal before this node is notified of that renewal. Any renewal that
+ * this node may have missed was sent before this node connected or reconnected. A lease has
+ * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the
+ * lease.
  *
- * <p>The end of a session does not imply that the lease has expired. For writes that arrive through a follower, the ZooKeeper leader restarts the session timer late or not at all, so the leader may end a session whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. For writes that arrive through
+ * a follower, the ZooKeeper leader restarts the session timer late or not at all, so the leader may
+ * end a session whose lease is still valid.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -27,7 +34,8 @@ final class PeerLiveness {
     private long seenNanos;
 
     /**
-     * The longest interval between lease renewals that counts as normal. The interval is unlimited for a member that has announced its own departure.
+     * The longest interval between lease renewals that counts as normal. The interval is unlimited
+     * for a member that has announced its own departure.
      */
     private long maxSilenceNanos = Long.MAX_VALUE;
 
@@ -41,10 +49,10 @@ final class PeerLiveness {
   }
 
   private final Store store;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Ticker ticker;
   private final Runnable changed;
-  private final LeaseVersions versions;
+  private final LeaseVersionTracker versions;
   private final Map<Incarnation, PeerState> tracks = new HashMap<>();
 
   /**
@@ -53,16 +61,16 @@ final class PeerLiveness {
    * @param changed called when a node is found to be alive or unable to renew its lease, or when
    *     its record has been read
    */
-  PeerLiveness(Store store, GuardedLoop loop, Ticker ticker, Runnable changed) {
+  PeerLiveness(Store store, FailStopEventLoop loop, Ticker ticker, Runnable changed) {
     this.store = store;
     this.loop = loop;
     this.ticker = ticker;
     this.changed = changed;
-    this.versions = new LeaseVersions(store, loop, ticker, changed);
+    this.versions = new LeaseVersionTracker(store, loop, ticker, changed);
   }
 
   /** Starts tracking the members of the given view. */
-  void follow(View view) {
+  void follow(ClusterView view) {
     tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
     tracks.values().forEach(track -> track.maxSilenceNanos = Long.MAX_VALUE);
     for (ViewMember member : view.members()) {
@@ -83,20 +91,20 @@ final class PeerLiveness {
    * Discards all observations after a reconnection, because this node missed every change while it
    * was disconnected.
    */
-  void reconnected(View view) {
+  void reconnected(ClusterView view) {
     tracks.clear();
     versions.reconnected();
     follow(view);
   }
 
-  void onChange(Change change) {
+  void onChange(StoreChangeEvent change) {
     MembershipZnodes.below(MembershipZnodes.LEASES, change.path())
         .ifPresent(id -> onLeaseChange(id, change.kind()));
     MembershipZnodes.below(MembershipZnodes.NODES, change.path())
         .ifPresent(id -> onNodeChange(id, change.kind()));
   }
 
-  private void onLeaseChange(Incarnation id, Change.Kind kind) {
+  private void onLeaseChange(Incarnation id, StoreChangeEvent.Kind kind) {
     PeerState track = track(id);
     switch (kind) {
       case CREATED -> track.seenNanos = ticker.read();
@@ -115,7 +123,7 @@ final class PeerLiveness {
     }
   }
 
-  private void onNodeChange(Incarnation id, Change.Kind kind) {
+  private void onNodeChange(Incarnation id, StoreChangeEvent.Kind kind) {
     switch (kind) {
       case CREATED, CHANGED -> readMemberEntry(id);
       case DELETED -> markSessionEnded(track(id));
@@ -158,7 +166,7 @@ final class PeerLiveness {
         });
   }
 
-  private void onMemberEntryRead(Incarnation id, Optional<Entry> entry) {
+  private void onMemberEntryRead(Incarnation id, Optional<StoreEntry> entry) {
     PeerState track = track(id);
     if (entry.isEmpty()) {
       markSessionEnded(track);
@@ -176,7 +184,7 @@ final class PeerLiveness {
     }
   }
 
-  static Optional<MemberRecord> record(String path, Entry entry) {
+  static Optional<MemberRecord> record(String path, StoreEntry entry) {
     try {
       return Optional.of(MemberRecord.decode(path, entry.data()));
     } catch (UnreadableRecordException _) {
@@ -188,7 +196,7 @@ final class PeerLiveness {
    * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. A
    * modified entry that cannot be decoded counts as an ejection.
    */
-  static Optional<String> poison(String path, Entry entry) {
+  static Optional<String> poison(String path, StoreEntry entry) {
     if (entry.version() == 0) {
       return Optional.empty();
     }
@@ -207,7 +215,8 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns how long ago this node noticed that the member can no longer renew its lease. Only observations during the current connection count.
+   * Returns how long ago this node noticed that the member can no longer renew its lease. Only
+   * observations during the current connection count.
    */
   Duration sinceUnableToRenew(Incarnation id) {
     return Optional.ofNullable(tracks.get(id))
@@ -217,7 +226,10 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns whether the given member may have been lost in an outage that also affected other nodes. An outage is assumed if another member or this node has missed renewals since the given member's last renewal. An outage is also assumed if this node has seen no renewal by the given member since this node joined or reconnected.
+   * Returns whether the given member may have been lost in an outage that also affected other
+   * nodes. An outage is assumed if another member or this node has missed renewals since the given
+   * member's last renewal. An outage is also assumed if this node has seen no renewal by the given
+   * member since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);
@@ -267,7 +279,8 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns a lower bound for the time since the member last renewed its lease. Unlike {@link #sinceRenewal}, the result can include time before this node reconnected.
+   * Returns a lower bound for the time since the member last renewed its lease. Unlike {@link
+   * #sinceRenewal}, the result can include time before this node reconnected.
    */
   Duration leaseAge(Incarnation id) {
     return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));

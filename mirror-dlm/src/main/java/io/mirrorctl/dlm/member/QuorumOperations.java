@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.dlm.member.ClusterMember.Phase;
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.member.Membership.Wait;
-import io.mirrorctl.dlm.member.ViewEntry.Attempt;
-import io.mirrorctl.dlm.member.ViewEntry.Outcome;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -11,7 +11,8 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
- * The implementation of the operations that query the arbitration winner and change the quorum owner.
+ * The implementation of the operations that query the arbitration winner and change the quorum
+ * owner.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -26,7 +27,7 @@ final class QuorumOperations {
     return afterRegroup(
         wait,
         () -> {
-          View view = member.view();
+          ClusterView view = member.view();
           return CompletableFuture.completedFuture(
               view.stable() || view.winner().isPresent()
                   ? new QuorumResult.Chosen(view.arbitrationWinner(), view.epoch())
@@ -35,7 +36,7 @@ final class QuorumOperations {
   }
 
   CompletableFuture<QuorumResult> set(int node, Wait wait) {
-    View asked = member.view();
+    ClusterView asked = member.view();
     return afterRegroup(
         wait, () -> apply(now -> set(now, node, asked), () -> set(node, wait), wait));
   }
@@ -81,7 +82,7 @@ final class QuorumOperations {
   }
 
   private CompletableFuture<QuorumResult> apply(
-      Function<View, Attempt<Optional<QuorumResult>>> change,
+      Function<ClusterView, Attempt<Optional<QuorumResult>>> change,
       Supplier<CompletableFuture<QuorumResult>> again,
       Wait wait) {
     return member
@@ -103,7 +104,7 @@ final class QuorumOperations {
         });
   }
 
-  private static QuorumResult undecided(View view) {
+  private static QuorumResult undecided(ClusterView view) {
     return new QuorumResult.Otherwise(
         view.arbitrationWinner(),
         "a regroup is in progress (epoch %d, %s); %s"
@@ -115,11 +116,11 @@ final class QuorumOperations {
                     .orElse("it has not chosen a winner yet")));
   }
 
-  private static Attempt<Optional<QuorumResult>> answer(View now, QuorumResult answer) {
+  private static Attempt<Optional<QuorumResult>> answer(ClusterView now, QuorumResult answer) {
     return new Attempt<>(now, Optional.of(answer));
   }
 
-  private Attempt<Optional<QuorumResult>> set(View now, int node, View asked) {
+  private Attempt<Optional<QuorumResult>> set(ClusterView now, int node, ClusterView asked) {
     if (!now.stable()) {
       return new Attempt<>(now, Optional.empty());
     }
@@ -150,7 +151,7 @@ final class QuorumOperations {
         now.ownedBy(wanted), Optional.of(new QuorumResult.Chosen(wanted, now.epoch())));
   }
 
-  private Attempt<Optional<QuorumResult>> giveUp(View now, AtomicBoolean tried) {
+  private Attempt<Optional<QuorumResult>> giveUp(ClusterView now, AtomicBoolean tried) {
     if (tried.get() && !now.owner().equals(member.self())) {
       return answer(now, new QuorumResult.Chosen(Optional.empty(), now.epoch()));
     }

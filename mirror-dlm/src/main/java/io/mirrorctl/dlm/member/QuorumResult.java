@@ -6,12 +6,12 @@ import java.util.Optional;
 public sealed interface QuorumResult {
 
   /** Returns the general status of this result, which provides an exit status. */
-  default Status status() {
+  default MembershipResultCode status() {
     return switch (this) {
-      case Chosen _ -> Status.DONE;
-      case Otherwise _ -> Status.OTHERWISE;
-      case NotMember _ -> Status.NOT_MEMBER;
-      case Transient _ -> Status.TRANSIENT;
+      case Chosen _ -> MembershipResultCode.DONE;
+      case Otherwise _ -> MembershipResultCode.OTHERWISE;
+      case NotMember _ -> MembershipResultCode.NOT_MEMBER;
+      case Transient _ -> MembershipResultCode.TRANSIENT;
     };
   }
 
@@ -19,7 +19,10 @@ public sealed interface QuorumResult {
   String text();
 
   /**
-   * The result of a successful request. After a query, {@code node} is the arbitration winner, or empty if there was no arbitration. After a change, {@code node} is the new quorum owner, or empty if ownership was released.
+   * The result of a successful request. After a query, {@code node} is the arbitration winner, or
+   * empty if there was no arbitration. After a change, {@code node} is the new quorum owner, or
+   * empty if ownership was released.
+   *
    * @param epoch the epoch of the regroup to which the result applies
    */
   record Chosen(Optional<Incarnation> node, long epoch) implements QuorumResult {

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.dlm.member.View.MemberEvent;
+import io.mirrorctl.dlm.member.ClusterView.MemberEvent;
 import io.mirrorctl.dlm.member.ViewMember.Vote;
 import java.util.LinkedHashSet;
 import java.util.Set;
@@ -11,7 +11,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * The component that performs this node's work in each stage of a regroup, one stage at a time. Each membership change in a view is reported once, in the order of the view, no matter how often the regroup restarts.
+ * The component that performs this node's work in each stage of a regroup, one stage at a time.
+ * Each membership change in a view is reported once, in the order of the view, no matter how often
+ * the regroup restarts.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -19,10 +21,10 @@ final class RegroupStageRunner {
   private final Incarnation self;
   private final MembershipListener listener;
   private final IoHoldTracker gate;
-  private final GuardedLoop loop;
+  private final FailStopEventLoop loop;
   private final Arbitration arbitration;
-  private final Consumer<View> adoptView;
-  private final Function<View, ClusterInfo> info;
+  private final Consumer<ClusterView> adoptView;
+  private final Function<ClusterView, ClusterInfo> info;
   private final Set<MemberEvent> reported = new LinkedHashSet<>();
   private CompletionStage<Void> settled = CompletableFuture.completedFuture(null);
   private boolean begun;
@@ -37,10 +39,10 @@ final class RegroupStageRunner {
       Incarnation self,
       MembershipListener listener,
       IoHoldTracker gate,
-      GuardedLoop loop,
+      FailStopEventLoop loop,
       Arbitration arbitration,
-      Consumer<View> goBy,
-      Function<View, ClusterInfo> info) {
+      Consumer<ClusterView> goBy,
+      Function<ClusterView, ClusterInfo> info) {
     this.self = self;
     this.listener = listener;
     this.gate = gate;
@@ -55,7 +57,7 @@ final class RegroupStageRunner {
    *
    * @return a stage that completes, on any thread, when this node has finished the work
    */
-  CompletionStage<Vote> run(View view) {
+  CompletionStage<Vote> run(ClusterView view) {
     return switch (view.stage()) {
       case PUT_OFF -> passed(gate.release(HoldCause.REGROUP));
       case HOLD ->
@@ -83,12 +85,13 @@ final class RegroupStageRunner {
   }
 
   /** Handles a new view, which may end a wait in the current stage. */
-  void viewChanged(View newer) {
+  void viewChanged(ClusterView newer) {
     arbitration.viewChanged(newer);
   }
 
   /**
-   * Returns a stage that completes, on any thread, when no {@link MembershipListener#settle} callback is running. Pausing I/O does not stop the I/O of that callback.
+   * Returns a stage that completes, on any thread, when no {@link MembershipListener#settle}
+   * callback is running. Pausing I/O does not stop the I/O of that callback.
    */
   CompletionStage<Void> settled() {
     return settled;
@@ -102,7 +105,7 @@ final class RegroupStageRunner {
     return stage.thenApply(_ -> Vote.NONE);
   }
 
-  private void reportChanges(View view) {
+  private void reportChanges(ClusterView view) {
     if (!begun) {
       // Changes that happened before this node joined are not reported.
       begun = true;

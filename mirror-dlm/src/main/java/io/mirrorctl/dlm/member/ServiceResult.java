@@ -4,12 +4,12 @@ package io.mirrorctl.dlm.member;
 public sealed interface ServiceResult {
 
   /** Returns the general status of this result, which provides an exit status. */
-  default Status status() {
+  default MembershipResultCode status() {
     return switch (this) {
-      case Done _ -> Status.DONE;
-      case NotMember _ -> Status.NOT_MEMBER;
-      case Refused _ -> Status.REFUSED;
-      case Transient _ -> Status.TRANSIENT;
+      case Done _ -> MembershipResultCode.DONE;
+      case NotMember _ -> MembershipResultCode.NOT_MEMBER;
+      case Refused _ -> MembershipResultCode.REFUSED;
+      case Transient _ -> MembershipResultCode.TRANSIENT;
     };
   }
 
@@ -17,7 +17,8 @@ public sealed interface ServiceResult {
   String text();
 
   /**
-   * The result of a successful operation. The epoch identifies the view that reflects, or will reflect, the change.
+   * The result of a successful operation. The epoch identifies the view that reflects, or will
+   * reflect, the change.
    */
   record Done(long epoch, String text) implements ServiceResult {}
 

@@ -6,7 +6,9 @@ package io.mirrorctl.dlm.member;
  */
 public enum Stage {
   /**
-   * The regroup is postponed, because a member that has not paused its I/O is unreachable but has not been declared dead. Until that member is declared dead, I/O continues under the previous view.
+   * The regroup is postponed, because a member that has not paused its I/O is unreachable but has
+   * not been declared dead. Until that member is declared dead, I/O continues under the previous
+   * view.
    */
   PUT_OFF,
   /** All I/O is paused. If an arbitration is required, the arbiters decide. */

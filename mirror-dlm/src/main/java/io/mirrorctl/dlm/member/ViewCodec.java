@@ -1,19 +1,19 @@
 package io.mirrorctl.dlm.member;
 
-import static io.mirrorctl.dlm.member.RecordText.incarnation;
-import static io.mirrorctl.dlm.member.RecordText.word;
+import static io.mirrorctl.dlm.member.MembershipRecordFormat.incarnation;
+import static io.mirrorctl.dlm.member.MembershipRecordFormat.word;
 
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.member.View.Accusation;
-import io.mirrorctl.dlm.member.View.MemberEvent;
+import io.mirrorctl.dlm.member.ClusterView.Accusation;
+import io.mirrorctl.dlm.member.ClusterView.MemberEvent;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 
-/** Encodes and decodes the stored form of a {@link View}. See docs/reference/formats.md. */
+/** Encodes and decodes the stored form of a {@link ClusterView}. See docs/reference/formats.md. */
 final class ViewCodec {
   static final int VERSION = 1;
   private static final String KIND = "mirrorctl-view";
@@ -21,15 +21,15 @@ final class ViewCodec {
 
   private ViewCodec() {}
 
-  static Bytes encode(View view) {
+  static Bytes encode(ClusterView view) {
     var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("epoch", view.epoch());
     text.line("stage", view.stage().name());
     text.line("reached", view.reached().name());
     text.line("next-incarnation", view.nextIncarnation());
     text.line("arbitrate", view.arbitrate() ? "yes" : "no");
-    text.line("winner", view.winner().map(RecordText::word).orElse(NONE));
-    text.line("owner", view.owner().map(RecordText::word).orElse(NONE));
+    text.line("winner", view.winner().map(MembershipRecordFormat::word).orElse(NONE));
+    text.line("owner", view.owner().map(MembershipRecordFormat::word).orElse(NONE));
     text.line("cause", view.cause());
     for (ViewMember member : view.members()) {
       text.line(
@@ -48,11 +48,11 @@ final class ViewCodec {
     return Bytes.utf8(text.toString());
   }
 
-  static View decode(String path, Bytes data) throws UnreadableRecordException {
-    return RecordText.read(path, data, KIND, VERSION, ViewCodec::view);
+  static ClusterView decode(String path, Bytes data) throws UnreadableRecordException {
+    return MembershipRecordFormat.read(path, data, KIND, VERSION, ViewCodec::view);
   }
 
-  private static View view(TextRecordReader lines) {
+  private static ClusterView view(TextRecordReader lines) {
     long epoch = lines.number("epoch", 0, Long.MAX_VALUE - 1);
     Stage stage = lines.named(lines.value("stage"), Stage.class);
     Stage reached = lines.named(lines.value("reached"), Stage.class);
@@ -65,7 +65,7 @@ final class ViewCodec {
     List<MemberEvent> news = lines.all("news", 3, words -> news(lines, words, epoch));
     List<Accusation> accusations = lines.all("accuses", 2, words -> accusation(lines, words));
     checkMembers(members, nextIncarnation);
-    return new View(
+    return new ClusterView(
         epoch,
         stage,
         reached,

@@ -24,7 +24,8 @@ record ViewMember(
   /** The state of a member with respect to regroups. */
   enum State {
     /**
-     * The member is joining. The member takes part in the current regroup, and enters the state {@link #UP} when that regroup has finished.
+     * The member is joining. The member takes part in the current regroup, and enters the state
+     * {@link #UP} when that regroup has finished.
      */
     JOINING,
     /** The member takes part in regroups. */
@@ -34,7 +35,9 @@ record ViewMember(
      */
     STOPPING,
     /**
-     * The member became unreachable after confirming that its I/O was paused, and cannot resume that I/O. The regroup does not wait for the member, which remains in the view until it is declared dead.
+     * The member became unreachable after confirming that its I/O was paused, and cannot resume
+     * that I/O. The regroup does not wait for the member, which remains in the view until it is
+     * declared dead.
      */
     QUIET,
     /**

@@ -1,6 +1,19 @@
 /**
- * Cluster membership: joining, leaving, ejection, leases, regroups and the detection of dead nodes. <ul> <li>{@code ClusterMember} represents this node in the cluster and connects the classes below. <li>{@code JoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease valid. <li>{@code View} is the agreed list of nodes. {@code Regroup} computes changes to the view, and {@code ViewMembership} reacts to those changes. <li>{@code PeerLiveness} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy} and {@code Arbitration} decide which nodes are dead. <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting a node. </ul>
+ * Cluster membership: joining, leaving, ejection, leases, regroups and the detection of dead nodes.
  *
- * <p>API: {@link Membership}, {@link MembershipListener}, {@link MemberSettings}, {@link Heartbeat}, {@link Lease}, {@link Diagnostics}, {@link Incarnation}, {@link FenceAgent} and {@link Arbiter}. The rest may change in any release.
+ * <ul>
+ *   <li>{@code ClusterMember} represents this node in the cluster and connects the classes below.
+ *   <li>{@code JoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease valid.
+ *   <li>{@code ClusterView} is the agreed list of nodes. {@code RegroupRules} computes changes to
+ *       the view, and {@code ClusterViewParticipant} reacts to those changes.
+ *   <li>{@code PeerLiveness} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
+ *       and {@code Arbitration} decide which nodes are dead.
+ *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
+ *       a node.
+ * </ul>
+ *
+ * <p>API: {@link Membership}, {@link MembershipListener}, {@link MemberSettings}, {@link
+ * Heartbeat}, {@link Lease}, {@link Diagnostics}, {@link Incarnation}, {@link FenceAgent} and
+ * {@link Arbiter}. The rest may change in any release.
  */
 package io.mirrorctl.dlm.member;

@@ -7,7 +7,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The response of a receiver that has processed a message. The response is encoded in at most 36 bytes, and is stored in the note of the receiver's lock entry on its {@code ack} resource; see docs/reference/formats.md.
+ * The response of a receiver that has processed a message. The response is encoded in at most 36
+ * bytes, and is stored in the note of the receiver's lock entry on its {@code ack} resource; see
+ * docs/reference/formats.md.
  */
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
@@ -36,18 +38,20 @@ public sealed interface Answer {
   }
 
   /**
-   * The answer of a receiver that has processed a {@link ClusterMessage.Hold} and has failed members or missed writes to report. The sender must take the report into account when it changes the array's members.
+   * The answer of a receiver that has processed a {@link ClusterMessage.DiskOperationGate} and has
+   * failed members or missed writes to report. The sender must take the report into account when it
+   * changes the array's members.
    */
-  record Lost(MemberReport losses) implements Answer {
+  record Lost(MemberFailureReport losses) implements Answer {
     /**
      * The answer of a departing node that does not know, or cannot report, which members its writes
      * missed.
      */
-    public static final Lost UNTOLD = new Lost(new MemberReport(Bits256.NONE, true));
+    public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 
     public Lost {
       checkArgument(
-          !losses.equals(MemberReport.NONE),
+          !losses.equals(MemberFailureReport.NONE),
           "the report contains no failing member and no missed write");
     }
   }
@@ -95,11 +99,11 @@ public sealed interface Answer {
     }
     ByteBuffer b = note.buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (b.get(0) == FAILING || b.get(0) == MISSED) {
-      MemberReport losses =
+      MemberFailureReport losses =
           b.limit() == 1 + Bits256.SIZE / 8
-              ? new MemberReport(MessageCodec.bits(b, 1), b.get(0) == MISSED)
-              : MemberReport.NONE;
-      return losses.equals(MemberReport.NONE)
+              ? new MemberFailureReport(MessageCodec.bits(b, 1), b.get(0) == MISSED)
+              : MemberFailureReport.NONE;
+      return losses.equals(MemberFailureReport.NONE)
           ? refused("unreadable answer " + note)
           : new Lost(losses);
     }
@@ -110,7 +114,8 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of a note that reports that a write did not reach every member. The list of failing members in such a note may be empty.
+   * The first byte of a note that reports that a write did not reach every member. The list of
+   * failing members in such a note may be empty.
    */
   byte MISSED = 2;
 }

@@ -12,15 +12,30 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. The channel uses the token, message and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
+ * A channel for broadcasting messages among the members of a lockspace. The channel uses the token,
+ * message and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
  *
- * <p>Every member applies every message exactly once, in the same order, before the sender continues (invariant I6). A node never receives while it is sending, and does not receive its own messages. If a sender dies after any member may have seen its message, that message is delivered to all members before the next message. If the redelivered message is a proposal, the proposal is then undone. If a node dies during a transaction, later transactions report this through {@link Transaction#interrupted}.
+ * <p>Every member applies every message exactly once, in the same order, before the sender
+ * continues (invariant I6). A node never receives while it is sending, and does not receive its own
+ * messages. If a sender dies after any member may have seen its message, that message is delivered
+ * to all members before the next message. If the redelivered message is a proposal, the proposal is
+ * then undone. If a node dies during a transaction, later transactions report this through {@link
+ * Transaction#interrupted}.
  *
- * <p>A node participates from {@link #join} onward. The channel must receive the events of its lockspace even before {@code join} is called, so the caller forwards every {@link LockspaceListener} callback to this object first.
+ * <p>A node participates from {@link #join} onward. The channel must receive the events of its
+ * lockspace even before {@code join} is called, so the caller forwards every {@link
+ * LockspaceListener} callback to this object first.
  *
- * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay a message for longer than the timeout are reported for ejection, and the sender waits until they are out of the lockspace. If a node has to stop while it waits for an ejection, or during a transaction in which it has sent a message, the node halts as a member of the cluster. Leaving only the lockspace would release the token as if all work were complete, even if the node's slot needs a takeover.
+ * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay
+ * a message for longer than the timeout are reported for ejection, and the sender waits until they
+ * are out of the lockspace. If a node has to stop while it waits for an ejection, or during a
+ * transaction in which it has sent a message, the node halts as a member of the cluster. Leaving
+ * only the lockspace would release the token as if all work were complete, even if the node's slot
+ * needs a takeover.
  *
- * <p>Methods may be called from any thread. Futures complete and the listener is called on the event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns uses callback threads instead.
+ * <p>Methods may be called from any thread. Futures complete and the listener is called on the
+ * event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns
+ * uses callback threads instead.
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
@@ -40,7 +55,7 @@ public final class BroadcastChannel implements LockspaceListener {
    */
   public static BroadcastChannel of(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
-    var locks = new LockspaceLocks(lockspace);
+    var locks = new LockspaceChannelLocks(lockspace);
     var channel = new BroadcastChannel(locks, loop, limit, listener, PerReceiverAckExchange::new);
     locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
@@ -57,12 +72,19 @@ public final class BroadcastChannel implements LockspaceListener {
     receiving = new MessageReceiver(state, exchange, this::armed);
     sending =
         new MessageSender(
-            state, exchange, receiving, new Watchdog(state, loop, limit), this::changed);
+            state,
+            exchange,
+            receiving,
+            new SlowReceiverWatchdog(state, loop, limit),
+            this::changed);
     state.onEnd(_ -> closed.complete(null));
   }
 
   /**
-   * Makes this node a participant of the channel and begins a transaction. The node reads its initial state (view, superblocks, value blocks) inside this transaction, so that the state cannot change while it is read. Once the transaction ends, the node receives messages and must answer them promptly.
+   * Makes this node a participant of the channel and begins a transaction. The node reads its
+   * initial state (view, superblocks, value blocks) inside this transaction, so that the state
+   * cannot change while it is read. Once the transaction ends, the node receives messages and must
+   * answer them promptly.
    */
   public Pending<Begun> join() {
     return begin(true);
@@ -74,7 +96,7 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   private Pending<Begun> begin(boolean joining) {
-    var transaction = new OpenTransaction(sending, state, joining);
+    var transaction = new ActiveMessageTransaction(sending, state, joining);
     CompletableFuture<Begun> begun =
         callbacks
             .map(caller -> transaction.begun().thenApply(outcome -> relayed(outcome, caller)))

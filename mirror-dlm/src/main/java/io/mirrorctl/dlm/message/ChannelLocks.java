@@ -14,16 +14,15 @@ import java.util.concurrent.CompletableFuture;
  */
 interface ChannelLocks {
   /**
-   * The name of the lock resource that serializes senders. Only the node that holds this lock in EX mode may send.
+   * The name of the lock resource that serializes senders. Only the node that holds this lock in EX
+   * mode may send.
    */
   String TOKEN = "token";
 
   /** The resource whose value block contains the message. */
   String MESSAGE = "message";
 
-  /**
-   * The name prefix of the lock resources through which receivers acknowledge messages.
-   */
+  /** The name prefix of the lock resources through which receivers acknowledge messages. */
   String ACK = "ack";
 
   /** A lock request for a named resource. */
@@ -69,7 +68,8 @@ interface ChannelLocks {
   void cancel(String resource);
 
   /**
-   * Returns the slots of the nodes that block this node's requests for the {@code message} lock or an {@code ack} lock. The set is empty if no request is waiting.
+   * Returns the slots of the nodes that block this node's requests for the {@code message} lock or
+   * an {@code ack} lock. The set is empty if no request is waiting.
    */
   CompletableFuture<Set<Integer>> blockingSlots();
 

@@ -11,9 +11,13 @@ import java.util.function.Function;
 
 /**
  * The settings with which a node joins a lockspace and its broadcast channel.
+ *
  * @param lockspace the lockspace settings, which must be the same on all members
  * @param limit how long a member may take to answer a message
- * @param first an action that loads this node's initial state, such as the state that messages modify, before the first message arrives. The action runs on the event loop in the join transaction, during which no other node sends. The transaction ends when the returned stage completes.
+ * @param first an action that loads this node's initial state, such as the state that messages
+ *     modify, before the first message arrives. The action runs on the event loop in the join
+ *     transaction, during which no other node sends. The transaction ends when the returned stage
+ *     completes.
  */
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {

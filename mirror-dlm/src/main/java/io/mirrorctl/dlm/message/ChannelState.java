@@ -15,7 +15,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state that the sending and receiving sides of a node's channel share. The state is accessed only on the event loop.
+ * The state that the sending and receiving sides of a node's channel share. The state is accessed
+ * only on the event loop.
  */
 final class ChannelState {
   private final ChannelLocks locks;
@@ -58,7 +59,8 @@ final class ChannelState {
   }
 
   /**
-   * Returns whether this node has verified that no dead sender left a partly delivered message. After a member dies, the result is false until this node has acquired the token and checked.
+   * Returns whether this node has verified that no dead sender left a partly delivered message.
+   * After a member dies, the result is false until this node has acquired the token and checked.
    */
   boolean verified() {
     return verified;
@@ -128,7 +130,8 @@ final class ChannelState {
   }
 
   /**
-   * Applies a message on this node and passes the answer to {@code next}. If the message is a {@link Fact} and cannot be applied, the node halts instead.
+   * Applies a message on this node and passes the answer to {@code next}. If the message is a
+   * {@link Fact} and cannot be applied, the node halts instead.
    */
   void apply(Envelope envelope, Consumer<Answer> next) {
     CompletableFuture<Answer> applying;

@@ -12,13 +12,19 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array send the messages of Linux's md-cluster, and also the three messages that change the set of member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace send {@link Application} messages.
+ * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array
+ * send the messages of Linux's md-cluster, and also the three messages that change the set of
+ * member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace
+ * send {@link Application} messages.
  *
- * <p>Any receiver may refuse a {@link Proposal}, and all nodes then undo the proposal. A {@link Fact} reports something that has already happened, so a node halts if it cannot apply a fact (docs/protocols/messages.md, Answers).
+ * <p>Any receiver may refuse a {@link Proposal}, and all nodes then undo the proposal. A {@link
+ * Fact} reports something that has already happened, so a node halts if it cannot apply a fact
+ * (docs/protocols/messages.md, Answers).
  *
  * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
- * <p>Later releases may add cases and record components. Give every {@code switch} a {@code default} branch, and use accessors instead of record patterns.
+ * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
+ * default} branch, and use accessors instead of record patterns.
  */
 public sealed interface ClusterMessage {
 
@@ -47,7 +53,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * One part of a disk's name. The parts precede a {@link NewDisk} message, and together form the sender's name for the new disk.
+   * One part of a disk's name. The parts precede a {@link NewDisk} message, and together form the
+   * sender's name for the new disk.
+   *
    * @param part the index of this part, counted from 0
    * @param parts the total number of parts
    * @param text 1 to 48 non-zero bytes of UTF-8, which may be split in the middle of a character
@@ -96,7 +104,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Proposes that all nodes fail a member that is failing on the sender. A node that can reach the member refuses with the reason {@code reached}. A node accepts if it cannot reach the member, or if its probe does not finish in time.
+   * Proposes that all nodes fail a member that is failing on the sender. A node that can reach the
+   * member refuses with the reason {@code reached}. A node accepts if it cannot reach the member,
+   * or if its probe does not finish in time.
    */
   record Probe(int number) implements Proposal {
     public Probe {
@@ -105,7 +115,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Reports that the sender has lost its session with a member's disk server. Each receiver tries to make the server terminate that session. A receiver that succeeds and can reach the member refuses with the reason {@code cut}. All other receivers accept.
+   * Reports that the sender has lost its session with a member's disk server. Each receiver tries
+   * to make the server terminate that session. A receiver that succeeds and can reach the member
+   * refuses with the reason {@code cut}. All other receivers accept.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -172,7 +184,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that the sender holds the {@code resync} lock and is starting to resync, so a waiting spare may become active. This message type comes from Linux's md-cluster. Arrays neither send nor act on this message, because the {@code resync} lock conveys the same information.
+   * Announces that the sender holds the {@code resync} lock and is starting to resync, so a waiting
+   * spare may become active. This message type comes from Linux's md-cluster. Arrays neither send
+   * nor act on this message, because the {@code resync} lock conveys the same information.
    */
   record ResyncStart() implements Proposal {}
 
@@ -202,7 +216,10 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that the superblocks have changed and are durable on all remaining members. Receivers read and adopt the new superblocks. This message is the second step of a change of members, and the only step of a change that does not affect I/O.
+   * Announces that the superblocks have changed and are durable on all remaining members. Receivers
+   * read and adopt the new superblocks. This message is the second step of a change of members, and
+   * the only step of a change that does not affect I/O.
+   *
    * @param events the event count in the new superblocks
    * @param source the number of a member that has the new superblock
    */
@@ -225,13 +242,16 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that a proposal was refused or that its sender has died. Nodes that applied the proposal undo it.
+   * Announces that a proposal was refused or that its sender has died. Nodes that applied the
+   * proposal undo it.
+   *
    * @param sequence the sequence number of the proposal
    */
   record Abort(int sequence) implements Fact {}
 
   /**
-   * Announces the ranges that the sender is now resyncing. These ranges replace any ranges that the sender announced earlier.
+   * Announces the ranges that the sender is now resyncing. These ranges replace any ranges that the
+   * sender announced earlier.
    */
   record Resyncing(ResyncWindows windows) implements Fact {}
 
@@ -239,7 +259,10 @@ public sealed interface ClusterMessage {
   record ResyncFinished() implements Fact {}
 
   /**
-   * Announces that the sender is leaving with bits set in its bitmap. This message type comes from Linux's md-cluster. Arrays neither send nor act on this message, because the state of the slot conveys the same information.
+   * Announces that the sender is leaving with bits set in its bitmap. This message type comes from
+   * Linux's md-cluster. Arrays neither send nor act on this message, because the state of the slot
+   * conveys the same information.
+   *
    * @param slot the slot whose bitmap must be taken over, from 0 to 65535
    */
   record BitmapNeedsSync(int slot) implements Fact {
@@ -261,7 +284,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that all bitmaps cover the given size, so clients may see that size. This message type comes from Linux's md-cluster. Arrays neither send nor act on this message, because the superblocks convey the same information.
+   * Announces that all bitmaps cover the given size, so clients may see that size. This message
+   * type comes from Linux's md-cluster. Arrays neither send nor act on this message, because the
+   * superblocks convey the same information.
    */
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {

@@ -25,11 +25,11 @@ import java.util.function.Consumer;
 final class MessageDelivery {
   private final ChannelState state;
   private final MessageExchange exchange;
-  private final Watchdog watchdog;
+  private final SlowReceiverWatchdog watchdog;
   private final Set<Integer> refusers = new TreeSet<>();
   private Optional<Runnable> whenGone = Optional.empty();
 
-  MessageDelivery(ChannelState state, MessageExchange exchange, Watchdog watchdog) {
+  MessageDelivery(ChannelState state, MessageExchange exchange, SlowReceiverWatchdog watchdog) {
     this.state = state;
     this.exchange = exchange;
     this.watchdog = watchdog;
@@ -130,8 +130,12 @@ final class MessageDelivery {
   }
 
   /**
-   * Completes the delivery of a message whose sender died. Nodes that have already applied the message repeat their answer. A proposal is undone afterwards, because its sender can no longer complete the proposed change.
-   * @param joined whether this node joined after the message was written, and therefore has nothing to apply
+   * Completes the delivery of a message whose sender died. Nodes that have already applied the
+   * message repeat their answer. A proposal is undone afterwards, because its sender can no longer
+   * complete the proposed change.
+   *
+   * @param joined whether this node joined after the message was written, and therefore has nothing
+   *     to apply
    */
   void complete(Bytes value, boolean exclusive, boolean joined, Runnable next) {
     switch (MessageCodec.decode(value)) {
@@ -197,8 +201,8 @@ final class MessageDelivery {
     return refusals;
   }
 
-  private static MemberReport losses(Envelope envelope, Map<Integer, Answer> answers) {
-    MemberReport all = MemberReport.NONE;
+  private static MemberFailureReport losses(Envelope envelope, Map<Integer, Answer> answers) {
+    MemberFailureReport all = MemberFailureReport.NONE;
     if (!(envelope.message() instanceof Hold)) {
       return all;
     }
@@ -211,7 +215,8 @@ final class MessageDelivery {
   }
 
   /**
-   * Ejects the members that refused a {@link Fact}, and runs {@code next} once those members are out of the lockspace.
+   * Ejects the members that refused a {@link Fact}, and runs {@code next} once those members are
+   * out of the lockspace.
    */
   private void ejectAndAwait(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());

@@ -15,7 +15,8 @@ import java.util.function.Consumer;
  */
 interface MessageExchange {
   /**
-   * Returns the lock resource through which this node is notified of messages. While idle, the node holds this lock in CR mode.
+   * Returns the lock resource through which this node is notified of messages. While idle, the node
+   * holds this lock in CR mode.
    */
   String ownAck();
 
@@ -40,9 +41,7 @@ interface MessageExchange {
    */
   List<ResourceRequest> close();
 
-  /**
-   * Reads the message after this node has been notified of it.
-   */
+  /** Reads the message after this node has been notified of it. */
   void read(Consumer<ValueBlock> told);
 
   /** Returns the lock requests of a receiver that has processed the message. */

@@ -9,9 +9,13 @@ import java.util.function.Consumer;
 @FunctionalInterface
 public interface MessageListener {
   /**
-   * Applies a message from another node, or refuses a proposal. The sender continues when the future has completed on every receiver; if the future does not complete, this node is ejected. This node halts if it refuses a {@link ClusterMessage.Fact} or if the future for a fact fails. If the future for a proposal fails, the proposal is refused.
+   * Applies a message from another node, or refuses a proposal. The sender continues when the
+   * future has completed on every receiver; if the future does not complete, this node is ejected.
+   * This node halts if it refuses a {@link ClusterMessage.Fact} or if the future for a fact fails.
+   * If the future for a proposal fails, the proposal is refused.
    *
-   * <p>Each message is delivered once and in the same order on all nodes. A message is never delivered while another is being applied, or during a transaction of this node.
+   * <p>Each message is delivered once and in the same order on all nodes. A message is never
+   * delivered while another is being applied, or during a transaction of this node.
    */
   CompletableFuture<Answer> receive(Envelope envelope);
 

@@ -6,7 +6,10 @@ import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**
- * The receiving side of a broadcast channel. The receiver runs one round whenever another node requests this node's {@code ack} lock in EX mode. In each round, the receiver reads the message, applies it completely, and answers. This node is always notified of the next message before the next sender could mistake the previous answer for a new one.
+ * The receiving side of a broadcast channel. The receiver runs one round whenever another node
+ * requests this node's {@code ack} lock in EX mode. In each round, the receiver reads the message,
+ * applies it completely, and answers. This node is always notified of the next message before the
+ * next sender could mistake the previous answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {
@@ -48,7 +51,8 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for a sender that does not finish. The wait continues if this node's answer is anything other than a plain acceptance, because the sender still has to read that answer.
+   * Stops waiting for a sender that does not finish. The wait continues if this node's answer is
+   * anything other than a plain acceptance, because the sender still has to read that answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {
@@ -85,7 +89,8 @@ final class MessageReceiver {
   }
 
   /**
-   * Returns whether the message is the next in sequence. If the message is a duplicate, this method repeats the previous answer. If a message was missed, this method halts the node.
+   * Returns whether the message is the next in sequence. If the message is a duplicate, this method
+   * repeats the previous answer. If a message was missed, this method halts the node.
    */
   private boolean isNew(int sequence) {
     if (sequence == state.sequence() + 1) {
@@ -107,7 +112,7 @@ final class MessageReceiver {
   private void answer(Answer given) {
     stage = Stage.ANSWERED;
     wanted = false;
-    rearm(exchange.answer(new AckNote(state.sequence(), given).encode()));
+    rearm(exchange.answer(new SequencedAcknowledgement(state.sequence(), given).encode()));
   }
 
   private void rearm(List<ResourceRequest> last) {

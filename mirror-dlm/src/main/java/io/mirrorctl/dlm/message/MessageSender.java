@@ -15,9 +15,13 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. The sender queues send requests and acquires the token for one request at a time.
+ * The sending side of a broadcast channel. The sender queues send requests and acquires the token
+ * for one request at a time.
  *
- * <p>Normally, a message is published in the same commit that acquires the token. If another sender may have died in the middle of a delivery, the node first checks the {@code message} lock for a message that some members have not answered. The node completes that delivery before sending anything else. See docs/protocols/messages.md.
+ * <p>Normally, a message is published in the same commit that acquires the token. If another sender
+ * may have died in the middle of a delivery, the node first checks the {@code message} lock for a
+ * message that some members have not answered. The node completes that delivery before sending
+ * anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final ChannelState state;
@@ -45,7 +49,7 @@ final class MessageSender {
   private boolean releasingToken;
 
   private Optional<Runnable> whenReleased = Optional.empty();
-  private TokenBlock token = new TokenBlock(0, false);
+  private TokenLockValue token = new TokenLockValue(0, false);
   private boolean joined;
   private boolean closing;
   private Optional<Runnable> whenArmed = Optional.empty();
@@ -54,7 +58,7 @@ final class MessageSender {
       ChannelState state,
       MessageExchange exchange,
       MessageReceiver receiving,
-      Watchdog watchdog,
+      SlowReceiverWatchdog watchdog,
       Runnable onChange) {
     this.state = state;
     this.exchange = exchange;
@@ -85,7 +89,7 @@ final class MessageSender {
     Invariant.check(
         current.equals(Optional.of(by)) && holds,
         "a transaction was marked as settled without holding the token");
-    token = new TokenBlock(token.sequence(), false);
+    token = new TokenLockValue(token.sequence(), false);
   }
 
   void add(SendRequest turn) {
@@ -99,9 +103,7 @@ final class MessageSender {
     }
   }
 
-  /**
-   * Cancels a send request, unless another node may already have seen its message.
-   */
+  /** Cancels a send request, unless another node may already have seen its message. */
   void cancel(SendRequest turn) {
     if (queue.remove(turn)) {
       turn.notBegun("cancelled");
@@ -121,7 +123,8 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a member. The dead member may have left a partly delivered message, unless this node is certain to hold the token.
+   * Handles the death of a member. The dead member may have left a partly delivered message, unless
+   * this node is certain to hold the token.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -156,7 +159,7 @@ final class MessageSender {
     current = Optional.ofNullable(queue.poll());
     current.ifPresent(turn -> {
       cancelled = false;
-      if (turn instanceof OpenTransaction transaction && transaction.joining()) {
+      if (turn instanceof ActiveMessageTransaction transaction && transaction.joining()) {
         join();
       } else if (turn instanceof SendRequest.Single(var message, _)
           && state.verified()
@@ -198,7 +201,8 @@ final class MessageSender {
   }
 
   /**
-   * Requests the token and publishes the message in one batch. This common path takes a single commit if the token is free.
+   * Requests the token and publishes the message in one batch. This common path takes a single
+   * commit if the token is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
@@ -265,14 +269,15 @@ final class MessageSender {
   private void takeToken(Grant grant) {
     holds = true;
     try {
-      token = TokenBlock.decode(grant.value());
+      token = TokenLockValue.decode(grant.value());
     } catch (IllegalArgumentException e) {
       state.halt(e.getMessage());
     }
   }
 
   /**
-   * Completes any partly delivered message that a dead sender has left. This node must hold the token.
+   * Completes any partly delivered message that a dead sender has left. This node must hold the
+   * token.
    */
   private void verify() {
     if (state.end().isPresent()) {
@@ -345,7 +350,7 @@ final class MessageSender {
           rounds.publish(message, exclusive, this::answered);
       case SendRequest.Single _, SendRequest.Inspection _ ->
           downgradeMessageLock(exclusive, this::release);
-      case OpenTransaction transaction -> {
+      case ActiveMessageTransaction transaction -> {
         if (cancelled) {
           downgradeMessageLock(exclusive, this::release);
         } else {
@@ -371,7 +376,8 @@ final class MessageSender {
   }
 
   /**
-   * Releases the token and reports the outcome. The outcome of a proposal is reported only after the release, because the release makes the proposal final.
+   * Releases the token and reports the outcome. The outcome of a proposal is reported only after
+   * the release, because the release makes the proposal final.
    */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;
@@ -393,7 +399,7 @@ final class MessageSender {
           if (last) {
             endTurn(message, () -> told.accept(delivery));
           } else {
-            rounds.close(() -> current.ifPresent(turn -> ((OpenTransaction) turn).idle()));
+            rounds.close(() -> current.ifPresent(turn -> ((ActiveMessageTransaction) turn).idle()));
             told.accept(delivery);
           }
         });
@@ -406,7 +412,7 @@ final class MessageSender {
   private void releaseToken(List<ResourceRequest> before) {
     receiving.clearRequest();
     if (state.verified()) {
-      token = new TokenBlock(state.sequence(), token.interrupted());
+      token = new TokenLockValue(state.sequence(), token.interrupted());
     }
     var asks = new ArrayList<>(before);
     asks.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));
@@ -420,7 +426,7 @@ final class MessageSender {
     releasingToken = false;
     whenReleased.ifPresent(Runnable::run);
     whenReleased = Optional.empty();
-    if (current.orElseThrow() instanceof OpenTransaction transaction) {
+    if (current.orElseThrow() instanceof ActiveMessageTransaction transaction) {
       transaction.ended();
     }
     drop("cancelled");

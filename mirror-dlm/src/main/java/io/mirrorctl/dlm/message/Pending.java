@@ -13,14 +13,17 @@ public final class Pending<T> {
   }
 
   /**
-   * Returns the outcome. On a channel from {@code LockManager}, cancelling this future or letting it time out has the same effect as {@link #cancel}. Doing so also ends any transaction that has begun in the meantime.
+   * Returns the outcome. On a channel from {@code LockManager}, cancelling this future or letting
+   * it time out has the same effect as {@link #cancel}. Doing so also ends any transaction that has
+   * begun in the meantime.
    */
   public CompletableFuture<T> outcome() {
     return outcome;
   }
 
   /**
-   * Cancels the request if that is still possible. The outcome shows whether the cancellation succeeded. A message that any node may have seen is delivered to completion.
+   * Cancels the request if that is still possible. The outcome shows whether the cancellation
+   * succeeded. A message that any node may have seen is delivered to completion.
    */
   public void cancel() {
     cancel.run();

@@ -12,9 +12,13 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever change the same record, so the cost does not grow with the number of receivers (decision 6).
+ * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
+ * change the same record, so the cost does not grow with the number of receivers (decision 6).
  *
- * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the receiver has answered it. A receiver may read a message before the sender requests an answer. Each answer therefore identifies its message, and a receiver repeats its answer when asked about a message that it has already applied.
+ * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the
+ * receiver has answered it. A receiver may read a message before the sender requests an answer.
+ * Each answer therefore identifies its message, and a receiver repeats its answer when asked about
+ * a message that it has already applied.
  */
 final class PerReceiverAckExchange implements MessageExchange {
   private final ChannelState state;
@@ -83,7 +87,7 @@ final class PerReceiverAckExchange implements MessageExchange {
         asks,
         had -> {
           Bytes note = had.grants().getLast().notes().getOrDefault(slot, Bytes.EMPTY);
-          if (note.size() > 0 && !AckNote.isReplyTo(sequence, note)) {
+          if (note.size() > 0 && !SequencedAcknowledgement.isReplyTo(sequence, note)) {
             var again =
                 List.of(
                     ResourceRequest.of(ack(slot), LockMode.NL),
@@ -93,7 +97,8 @@ final class PerReceiverAckExchange implements MessageExchange {
           }
           // A receiver that left no answer has closed its channel, and its slot may not have been
           // taken over yet.
-          answers.put(slot, note.size() > 0 ? AckNote.answer(note) : Answer.Lost.UNTOLD);
+          answers.put(
+              slot, note.size() > 0 ? SequencedAcknowledgement.answer(note) : Answer.Lost.UNKNOWN);
           answered.run();
         });
   }
@@ -119,11 +124,13 @@ final class PerReceiverAckExchange implements MessageExchange {
   }
 
   /**
-   * Returns the lock requests that repeat the last answer. The node that requested the {@code ack} lock may have died. If this node left the lock unchanged, it would not be notified of the next request.
+   * Returns the lock requests that repeat the last answer. The node that requested the {@code ack}
+   * lock may have died. If this node left the lock unchanged, it would not be notified of the next
+   * request.
    */
   @Override
   public List<ResourceRequest> skip() {
-    return answer(new AckNote(state.sequence(), state.answer()).encode());
+    return answer(new SequencedAcknowledgement(state.sequence(), state.answer()).encode());
   }
 
   @Override

@@ -9,9 +9,14 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * The complete list of ranges that one node is resyncing (docs/protocols/array.md, Copying). Each list replaces the previous list from the same node.
- * @param ranges one or two non-overlapping ranges of 1 to 2^32 - 1 sectors each, with the most recently announced range last
- * @param mask the parts of the last range that are being resynced, with one bit for each {@linkplain #granuleSectors granule}, numbered from 0; empty if the whole range is being resynced
+ * The complete list of ranges that one node is resyncing (docs/protocols/array.md, Copying). Each
+ * list replaces the previous list from the same node.
+ *
+ * @param ranges one or two non-overlapping ranges of 1 to 2^32 - 1 sectors each, with the most
+ *     recently announced range last
+ * @param mask the parts of the last range that are being resynced, with one bit for each
+ *     {@linkplain #granuleSectors granule}, numbered from 0; empty if the whole range is being
+ *     resynced
  */
 public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   /** The maximum number of ranges per node. */
@@ -46,7 +51,9 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given windows. The mask covers the parts of the last window, rounded outwards to whole granules. The first window needs no mask, because its parts were included in an earlier announcement.
+   * Creates the announcement for the given windows. The mask covers the parts of the last window,
+   * rounded outwards to whole granules. The first window needs no mask, because its parts were
+   * included in an earlier announcement.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();
@@ -72,7 +79,9 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Returns the size of a granule, which is the number of sectors that one mask bit covers in a range of the given length. The size is the smallest power of two for which 256 granules cover the range.
+   * Returns the size of a granule, which is the number of sectors that one mask bit covers in a
+   * range of the given length. The size is the smallest power of two for which 256 granules cover
+   * the range.
    */
   public static long granuleSectors(long rangeSectors) {
     long least = Math.ceilDiv(rangeSectors, (long) Bits256.SIZE);

@@ -3,7 +3,8 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /** One use of the token by this node, from the request for the token until its release. */
-sealed interface SendRequest permits SendRequest.Single, SendRequest.Inspection, OpenTransaction {
+sealed interface SendRequest
+    permits SendRequest.Single, SendRequest.Inspection, ActiveMessageTransaction {
 
   /** Reports that the request will not be executed. */
   void notBegun(String reason);

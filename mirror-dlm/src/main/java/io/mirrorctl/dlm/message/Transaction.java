@@ -11,7 +11,8 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Transaction {
   /**
-   * Returns whether a node died during its transaction and no node has called {@link #settled} since. In that case, the dead node's transaction may be incomplete.
+   * Returns whether a node died during its transaction and no node has called {@link #settled}
+   * since. In that case, the dead node's transaction may be incomplete.
    */
   boolean interrupted();
 
@@ -25,7 +26,8 @@ public interface Transaction {
   CompletableFuture<Delivery> send(ClusterMessage message);
 
   /**
-   * Broadcasts the last message and ends the transaction. This method is equivalent to {@link #send} followed by {@link #end}, but saves one commit.
+   * Broadcasts the last message and ends the transaction. This method is equivalent to {@link
+   * #send} followed by {@link #end}, but saves one commit.
    */
   CompletableFuture<Delivery> finish(ClusterMessage message);
 

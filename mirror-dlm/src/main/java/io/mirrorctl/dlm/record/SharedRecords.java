@@ -7,14 +7,14 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
-import io.mirrorctl.dlm.store.Versions;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -48,6 +48,7 @@ public final class SharedRecords {
 
   /**
    * Creates an accessor for the records of one kind.
+   *
    * @param kind the name of the collection
    */
   public SharedRecords(Lockspace.Node node, String kind) {
@@ -80,7 +81,7 @@ public final class SharedRecords {
         });
   }
 
-  private static SharedRecord decode(String path, Entry entry) throws StoreException {
+  private static SharedRecord decode(String path, StoreEntry entry) throws StoreException {
     String text = entry.data().text();
     int end = text.indexOf('\n');
     if (!text.startsWith(MAGIC) || end < 0) {
@@ -98,7 +99,7 @@ public final class SharedRecords {
    * @param expected the version to replace, or empty if the record must not exist yet
    * @throws IllegalArgumentException if the text is too long
    */
-  public CompletableFuture<PutOutcome> put(String name, String text, OptionalInt expected) {
+  public CompletableFuture<RecordUpdateResult> put(String name, String text, OptionalInt expected) {
     int bytes = text.getBytes(StandardCharsets.UTF_8).length;
     checkArgument(
         bytes <= MAX_BYTES,
@@ -113,12 +114,12 @@ public final class SharedRecords {
         expected.isPresent()
             ? new StoreOp.Put(path, data, expected.getAsInt())
             : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
-    int next = Versions.next(expected.orElse(Versions.NONE));
+    int next = EntryVersions.next(expected.orElse(EntryVersions.NONE));
     return new Commit(change, next, mark).run();
   }
 
   /** Removes a record if it has the expected version. */
-  public CompletableFuture<PutOutcome> remove(String name, int expected) {
+  public CompletableFuture<RecordUpdateResult> remove(String name, int expected) {
     return new Commit(new StoreOp.Delete(path(name), expected), expected, "").run();
   }
 
@@ -126,7 +127,7 @@ public final class SharedRecords {
    * Runs a task whenever a record may have changed. The watch is active from the completion of the
    * returned future until it is closed.
    */
-  public CompletableFuture<Watch> watch(Runnable task) {
+  public CompletableFuture<StoreWatch> watch(Runnable task) {
     node.store()
         .onSession(event -> {
           if (event == SessionEvent.RECONNECTED) {
@@ -141,7 +142,7 @@ public final class SharedRecords {
     private final StoreOp change;
     private final int next;
     private final String mark;
-    private final CompletableFuture<PutOutcome> outcome = new CompletableFuture<>();
+    private final CompletableFuture<RecordUpdateResult> outcome = new CompletableFuture<>();
 
     /** Whether a response was lost, in which case the change may already have been committed. */
     private boolean mayBeDone;
@@ -158,7 +159,7 @@ public final class SharedRecords {
       this.mark = mark;
     }
 
-    CompletableFuture<PutOutcome> run() {
+    CompletableFuture<RecordUpdateResult> run() {
       submit();
       return outcome;
     }
@@ -186,7 +187,7 @@ public final class SharedRecords {
 
     private void answered(CommitResult result) {
       switch (result) {
-        case CommitResult.Committed _ -> outcome.complete(new PutOutcome.Done(next));
+        case CommitResult.Committed _ -> outcome.complete(new RecordUpdateResult.Done(next));
         case CommitResult.Refused(int index, Reason reason) -> {
           if (mayBeDone) {
             checkAlreadyCommitted(index, reason);
@@ -199,12 +200,13 @@ public final class SharedRecords {
 
     private void refused(int index, Reason reason) {
       if (index == 0) {
-        node.standing().overturned("a change of record %s was refused".formatted(change.path()));
-        outcome.complete(new PutOutcome.Over());
+        node.standing()
+            .membershipRevoked("a change of record %s was refused".formatted(change.path()));
+        outcome.complete(new RecordUpdateResult.Over());
       } else if (reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
         createParent();
       } else {
-        outcome.complete(new PutOutcome.Outdated());
+        outcome.complete(new RecordUpdateResult.Outdated());
       }
     }
 
@@ -231,14 +233,14 @@ public final class SharedRecords {
             if (failure != null) {
               outcome.completeExceptionally(failure);
             } else if (isShownBy(entry)) {
-              outcome.complete(new PutOutcome.Done(next));
+              outcome.complete(new RecordUpdateResult.Done(next));
             } else {
               refused(index, reason);
             }
           });
     }
 
-    private boolean isShownBy(Optional<Entry> entry) {
+    private boolean isShownBy(Optional<StoreEntry> entry) {
       return change instanceof StoreOp.Delete
           ? entry.isEmpty()
           : entry.filter(now -> now.data().text().startsWith(mark)).isPresent();

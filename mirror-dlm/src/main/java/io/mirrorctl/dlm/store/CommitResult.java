@@ -5,7 +5,10 @@ public sealed interface CommitResult {
 
   /**
    * All operations were applied.
-   * @param order the position of the commit in the total order of all commits, which increases monotonically. The position is always 0 on a session that is borrowed from an application's ZooKeeper client, because that client does not report it.
+   *
+   * @param order the position of the commit in the total order of all commits, which increases
+   *     monotonically. The position is always 0 on a session that is borrowed from an application's
+   *     ZooKeeper client, because that client does not report it.
    */
   record Committed(long order) implements CommitResult {}
 

@@ -7,13 +7,23 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A small tree of versioned entries that several nodes share, accessed through one session of this node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation decides how paths map to locations below its own root.
+ * A small tree of versioned entries that several nodes share, accessed through one session of this
+ * node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation
+ * decides how paths map to locations below its own root.
  *
- * <p>The commits of all sessions are totally ordered. A session sees commits in that order, but possibly with a delay. A read may miss recent commits of other sessions. A read always reflects the session's own commits, and every commit that the session has already seen in a response or change notification.
+ * <p>The commits of all sessions are totally ordered. A session sees commits in that order, but
+ * possibly with a delay. A read may miss recent commits of other sessions. A read always reflects
+ * the session's own commits, and every commit that the session has already seen in a response or
+ * change notification.
  *
- * <p>An instance represents one session. When the session is lost, all requests in flight and all later requests fail with {@link SessionLostException}. A new session requires a new instance.
+ * <p>An instance represents one session. When the session is lost, all requests in flight and all
+ * later requests fail with {@link SessionLostException}. A new session requires a new instance.
  *
- * <p>Threading: methods may be called from any thread. Futures complete, and changes and session events are reported, on the store's event loop. Responses and notifications are delivered in the order in which they arrived from the servers. A change is reported before the response to any read that saw it, and before the response to any later commit. A change made by this session's own commit is reported before the response to that commit.
+ * <p>Threading: methods may be called from any thread. Futures complete, and changes and session
+ * events are reported, on the store's event loop. Responses and notifications are delivered in the
+ * order in which they arrived from the servers. A change is reported before the response to any
+ * read that saw it, and before the response to any later commit. A change made by this session's
+ * own commit is reported before the response to that commit.
  */
 public interface Store extends AutoCloseable {
   /**
@@ -32,7 +42,8 @@ public interface Store extends AutoCloseable {
   long sessionId();
 
   /**
-   * Returns how long the servers wait for a heartbeat before they expire the session. The result is the negotiated timeout, which may differ from the requested timeout.
+   * Returns how long the servers wait for a heartbeat before they expire the session. The result is
+   * the negotiated timeout, which may differ from the requested timeout.
    */
   Duration sessionTimeout();
 
@@ -40,7 +51,7 @@ public interface Store extends AutoCloseable {
    * Reads an entry. The result is empty if the entry does not exist. The store retries the read
    * after a lost connection, so the read fails only if the session is lost.
    */
-  CompletableFuture<Optional<Entry>> read(String path);
+  CompletableFuture<Optional<StoreEntry>> read(String path);
 
   /**
    * Returns the names of the direct children of the path, in no particular order. The list is also
@@ -49,11 +60,19 @@ public interface Store extends AutoCloseable {
   CompletableFuture<List<String>> children(String path);
 
   /**
-   * Applies the operations atomically, as one commit. The store never retries a commit. If the connection is lost before the response arrives, the future fails with {@link OutcomeUnknownException}. To learn the outcome, the caller reads the entries after the session has {@link SessionEvent#RECONNECTED}; by then, the commit has either been applied or never will be. A commit that is requested while the connection is down fails immediately, also with {@code OutcomeUnknownException}.
+   * Applies the operations atomically, as one commit. The store never retries a commit. If the
+   * connection is lost before the response arrives, the future fails with {@link
+   * OutcomeUnknownException}. To learn the outcome, the caller reads the entries after the session
+   * has {@link SessionEvent#RECONNECTED}; by then, the commit has either been applied or never will
+   * be. A commit that is requested while the connection is down fails immediately, also with {@code
+   * OutcomeUnknownException}.
    *
-   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put twice, its version has advanced by one between the two operations.
+   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put
+   * twice, its version has advanced by one between the two operations.
+   *
    * @param ops at least one operation
-   * @throws IllegalArgumentException if there is no operation, an operation has the version {@link Versions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
+   * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
+   *     EntryVersions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
    */
   CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 
@@ -66,7 +85,8 @@ public interface Store extends AutoCloseable {
    *
    * @return a future that completes once no later commit can be missed
    */
-  CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange);
+  CompletableFuture<StoreWatch> watch(
+      String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange);
 
   /** Registers a listener for all future session events. */
   void onSession(Consumer<SessionEvent> listener);

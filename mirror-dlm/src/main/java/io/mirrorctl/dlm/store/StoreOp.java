@@ -40,7 +40,7 @@ public sealed interface StoreOp {
   }
 
   private static Bytes requireValidVersion(String path, int version) {
-    if (version == Versions.NONE) {
+    if (version == EntryVersions.NONE) {
       throw new IllegalArgumentException("invalid version %d of %s".formatted(version, path));
     }
     return Bytes.EMPTY;
@@ -54,7 +54,7 @@ public sealed interface StoreOp {
 
   /**
    * Replaces the data of an entry. Succeeds only if the entry has the given version, which then
-   * {@linkplain Versions#next advances}.
+   * {@linkplain EntryVersions#next advances}.
    */
   record Put(String path, Bytes data, int version) implements StoreOp {}
 
@@ -66,7 +66,8 @@ public sealed interface StoreOp {
     /** The entry exists until it is deleted. */
     PERSISTENT,
     /**
-     * The entry exists until it is deleted or the session that created it ends. An ephemeral entry cannot have children.
+     * The entry exists until it is deleted or the session that created it ends. An ephemeral entry
+     * cannot have children.
      */
     EPHEMERAL
   }

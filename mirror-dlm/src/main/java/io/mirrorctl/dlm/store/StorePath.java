@@ -6,7 +6,8 @@ package io.mirrorctl.dlm.store;
  */
 public final class StorePath {
   /**
-   * The root path. The root can be watched and its children can be listed, but it cannot be read or changed.
+   * The root path. The root can be watched and its children can be listed, but it cannot be read or
+   * changed.
    */
   public static final String ROOT = "/";
 
@@ -19,7 +20,7 @@ public final class StorePath {
    */
   public static String entry(String path) {
     if (path.equals(ROOT)) {
-      throw new IllegalArgumentException("the root of a store is not an entry");
+      throw new IllegalArgumentException("the root of a store cannot be used as an entry");
     }
     return any(path);
   }

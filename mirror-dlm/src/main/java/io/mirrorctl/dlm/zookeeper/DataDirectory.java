@@ -13,7 +13,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
 /**
- * The data directory of an embedded ZooKeeper server. This process has exclusive use of the directory as long as the lock file is open.
+ * The data directory of an embedded ZooKeeper server. This process has exclusive use of the
+ * directory as long as the lock file is open.
  */
 final class DataDirectory {
   private static final String LOCK = "mirrorctl-zookeeper.lock";
@@ -23,7 +24,9 @@ final class DataDirectory {
   private static final int MAX_PORT = 0xffff;
 
   /**
-   * The directories that this process has locked. The set prevents a second attempt to open a lock file, because closing any channel of a file releases all locks that the process holds on that file.
+   * The directories that this process has locked. The set prevents a second attempt to open a lock
+   * file, because closing any channel of a file releases all locks that the process holds on that
+   * file.
    */
   private static final Set<Path> CLAIMED = ConcurrentHashMap.newKeySet();
 

@@ -39,7 +39,8 @@ final class EnsembleDiagnosis {
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
   /**
-   * Matches the TLS alerts about certificates. Servers use many different alerts, and all except {@code unknown_ca} contain the word "certificate".
+   * Matches the TLS alerts about certificates. Servers use many different alerts, and all except
+   * {@code unknown_ca} contain the word "certificate".
    */
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");
@@ -104,15 +105,14 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Returns whether a ZooKeeper server is running at the address and this node can communicate with it.
+   * Returns whether a ZooKeeper server is running at the address and this node can communicate with
+   * it.
    */
   boolean isUp(String server) {
     return probe(server).server == Server.UP;
   }
 
-  /**
-   * Returns whether the server responds and does not report a lack of quorum.
-   */
+  /** Returns whether the server responds and does not report a lack of quorum. */
   boolean isServing(String server) {
     Finding finding = probe(server);
     return finding.server == Server.UP && !finding.text.equals(NO_QUORUM);
@@ -167,7 +167,8 @@ final class EnsembleDiagnosis {
     } catch (IOException _) {
       // The server has become unreachable in the meantime.
     }
-    return new Finding(Server.AWAY, "TLS failed: the server closed the connection; its log may say why");
+    return new Finding(
+        Server.AWAY, "TLS failed: the server closed the connection; its log may say why");
   }
 
   private String reason(IOException failure) {
@@ -181,7 +182,9 @@ final class EnsembleDiagnosis {
       return "the server accepts neither TLS 1.3 nor TLS 1.2";
     }
     Matcher alert = CERTIFICATE_ALERT.matcher(words);
-    return alert.find() ? "the server %s (%s)".formatted(certificateProblem(), alert.group(1)) : words;
+    return alert.find()
+        ? "the server %s (%s)".formatted(certificateProblem(), alert.group(1))
+        : words;
   }
 
   private String certificateProblem() {

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.StringReader;
@@ -17,15 +17,17 @@ import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 import org.apache.zookeeper.server.quorum.QuorumPeerMain;
 
 /**
- * One server of an Apache ZooKeeper ensemble. Unlike {@link EmbeddedZooKeeper}, an ensemble server needs a process of its own, because ZooKeeper exits the process on errors that could make the replicas diverge.
+ * One server of an Apache ZooKeeper ensemble. Unlike {@link EmbeddedZooKeeper}, an ensemble server
+ * needs a process of its own, because ZooKeeper exits the process on errors that could make the
+ * replicas diverge.
  */
 public final class EnsembleMember implements Closeable {
-  private final AbstainingPeer peer;
+  private final EmptyDataSafeQuorumPeer peer;
   private final DatadirCleanupManager purge;
   private final CompletableFuture<Void> stopped = new CompletableFuture<>();
 
   private EnsembleMember(QuorumPeerConfig config) throws IOException {
-    peer = new AbstainingPeer();
+    peer = new EmptyDataSafeQuorumPeer();
     purge =
         new DatadirCleanupManager(
             config.getDataDir(),
@@ -44,7 +46,8 @@ public final class EnsembleMember implements Closeable {
     var config = new QuorumPeerConfig();
     try {
       var properties = new Properties();
-      properties.load(new StringReader(SmallFile.onlyLine(SmallFile.readText(file))));
+      properties.load(
+          new StringReader(SizeLimitedFileIo.onlyLine(SizeLimitedFileIo.readText(file))));
       config.parseProperties(properties);
     } catch (NoSuchFileException e) {
       throw new IllegalArgumentException(file + " does not exist", e);

@@ -10,7 +10,8 @@ public final class EnsembleProbe {
   private EnsembleProbe() {}
 
   /**
-   * Returns, by {@code host:port}, whether each server is serving. This method can block for several seconds.
+   * Returns, by {@code host:port}, whether each server is serving. This method can block for
+   * several seconds.
    */
   public static Map<String, Boolean> serving(ZooKeeperOptions options) throws IOException {
     try {

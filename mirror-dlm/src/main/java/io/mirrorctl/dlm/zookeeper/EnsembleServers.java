@@ -133,9 +133,7 @@ final class EnsembleServers {
         members.add(member);
       } else {
         LOG.log(
-            Level.WARNING,
-            "ZooKeeper has a new server {0}, which does not answer this host",
-            member);
+            Level.WARNING, "ZooKeeper has a new server {0}, which this host cannot reach", member);
       }
     }
     for (String member : members) {

@@ -13,7 +13,8 @@ import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * The znode below which a store keeps its entries. The znode's data marks it as the root of a mirrorctl store.
+ * The znode below which a store keeps its entries. The znode's data marks it as the root of a
+ * mirrorctl store.
  */
 record RootZnode(String path) {
   private static final String MAGIC = "mirrorctl store";
@@ -60,7 +61,8 @@ record RootZnode(String path) {
   }
 
   /**
-   * Creates a znode and any missing ancestors. Existing ancestors are never accessed, because this user may lack permission for them.
+   * Creates a znode and any missing ancestors. Existing ancestors are never accessed, because this
+   * user may lack permission for them.
    */
   private static void createWithParents(
       CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)

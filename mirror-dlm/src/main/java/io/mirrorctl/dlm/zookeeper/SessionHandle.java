@@ -11,7 +11,8 @@ import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * The ZooKeeper session of a store. The store either owns the session or borrows it from an application.
+ * The ZooKeeper session of a store. The store either owns the session or borrows it from an
+ * application.
  */
 interface SessionHandle {
   /** Returns the client, which is bound to one session. */
@@ -29,15 +30,14 @@ interface SessionHandle {
   void removeWatches(String znode);
 
   /**
-   * Sets the listener for session events. The listener is notified even if the session has already ended.
+   * Sets the listener for session events. The listener is notified even if the session has already
+   * ended.
    */
-  void tellTo(Consumer<WatchedEvent> events);
+  void setEventListener(Consumer<WatchedEvent> events);
 
   /** Starts to remove the store's ephemeral znodes and watches, and returns immediately. */
   void close();
 
-  /**
-   * Returns a future that completes when the cleanup started by {@link #close} has finished.
-   */
+  /** Returns a future that completes when the cleanup started by {@link #close} has finished. */
   CompletableFuture<Void> closed();
 }

@@ -15,7 +15,8 @@ import org.apache.zookeeper.proto.ReplyHeader;
 import org.apache.zookeeper.proto.RequestHeader;
 
 /**
- * A ZooKeeper client that is bound to a single session. Commits are sent through this client, because Curator would send them on its current session, which may be a newer one.
+ * A ZooKeeper client that is bound to a single session. Commits are sent through this client,
+ * because Curator would send them on its current session, which may be a newer one.
  */
 @SuppressWarnings("try") // ZooKeeper declares that close() may throw InterruptedException.
 final class SingleSessionZooKeeper extends ZooKeeper {
@@ -43,7 +44,8 @@ final class SingleSessionZooKeeper extends ZooKeeper {
   }
 
   /**
-   * Submits a transaction like {@code multi}, but also reports the transaction ID (zxid). {@code multi} does not return a zxid for a transaction that has only checks and deletions.
+   * Submits a transaction like {@code multi}, but also reports the transaction ID (zxid). {@code
+   * multi} does not return a zxid for a transaction that has only checks and deletions.
    */
   void commit(List<Op> parts, CommitCallback answer) {
     var header = new RequestHeader();

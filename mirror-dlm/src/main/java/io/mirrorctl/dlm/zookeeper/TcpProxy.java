@@ -47,7 +47,9 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * Creates a proxy that listens on a free port and forwards to the same port on another address of this host. This kind of proxy suits clients that are given a host name and a port, and resolve the name themselves.
+   * Creates a proxy that listens on a free port and forwards to the same port on another address of
+   * this host. This kind of proxy suits clients that are given a host name and a port, and resolve
+   * the name themselves.
    */
   public static TcpProxy toSamePortOn(String host) {
     return new TcpProxy(host, 0);

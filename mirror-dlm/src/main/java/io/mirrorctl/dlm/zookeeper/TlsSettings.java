@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import com.google.common.base.Throwables;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import java.io.IOException;
@@ -90,7 +90,8 @@ final class TlsSettings {
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw file.unusable(e);
     }
-    if (!trustsAnybody) { // A trust store has no trusted certificate if, for example, it is a CA certificate that "openssl pkcs12" has exported.
+    if (!trustsAnybody) { // A trust store has no trusted certificate if, for example, it is a CA
+                          // certificate that "openssl pkcs12" has exported.
       throw file.unusable(
           "has no certificate that Java would trust; use the authority's certificate as a .pem file");
     }
@@ -131,7 +132,7 @@ final class TlsSettings {
     String text = new String(read(file), StandardCharsets.ISO_8859_1);
     String secret =
         password.isPresent()
-            ? SmallFile.onlyLine(new String(read(password.get()), StandardCharsets.UTF_8))
+            ? SizeLimitedFileIo.onlyLine(new String(read(password.get()), StandardCharsets.UTF_8))
             : "";
     return new Material(file, type(file, text), secret, text);
   }
@@ -156,7 +157,7 @@ final class TlsSettings {
 
   private static byte[] read(Path file) throws StoreException {
     try {
-      return SmallFile.read(file);
+      return SizeLimitedFileIo.read(file);
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.store.Change;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -15,7 +15,9 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
 /**
- * The table of a session's watches. The servers keep one watch for each path and depth, regardless of the number of listeners. Listeners must share a watch, because ZooKeeper's client can remove one of several watchers from a path only locally, and the servers would keep sending events.
+ * The table of a session's watches. The servers keep one watch for each path and depth, regardless
+ * of the number of listeners. Listeners must share a watch, because ZooKeeper's client can remove
+ * one of several watchers from a path only locally, and the servers would keep sending events.
  *
  * <p>Threading: the table is confined to the event loop.
  */
@@ -24,7 +26,7 @@ final class WatchTable {
 
   /** The watcher that is shared by all listeners for one path and depth. */
   private final class Shared implements Watcher {
-    private final List<Consumer<Change>> listeners = new ArrayList<>();
+    private final List<Consumer<StoreChangeEvent>> listeners = new ArrayList<>();
 
     /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
     @Override
@@ -32,7 +34,7 @@ final class WatchTable {
       change(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
     }
 
-    private void notifyListeners(Change change) {
+    private void notifyListeners(StoreChangeEvent change) {
       List.copyOf(listeners).forEach(told -> told.accept(change));
     }
   }
@@ -51,7 +53,7 @@ final class WatchTable {
   /**
    * Adds a listener, which is notified as soon as the watch has been {@link #register registered}.
    */
-  void add(String path, WatchDepth depth, Consumer<Change> listener) {
+  void add(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
   }
 
@@ -69,7 +71,7 @@ final class WatchTable {
    * Removes a listener. Removing the last listener of a path removes the path's watches from the
    * servers. Servers before 3.9 cannot remove the watch for a single depth.
    */
-  void remove(String path, WatchDepth depth, Consumer<Change> listener) {
+  void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);
     Shared watch = shared.get(key);
     if (watch != null && watch.listeners.remove(listener) && watch.listeners.isEmpty()) {
@@ -80,17 +82,17 @@ final class WatchTable {
     }
   }
 
-  private Optional<Change> change(WatchedEvent event) {
+  private Optional<StoreChangeEvent> change(WatchedEvent event) {
     return switch (event.getType()) {
-      case NodeCreated -> change(event, Change.Kind.CREATED);
-      case NodeDataChanged -> change(event, Change.Kind.CHANGED);
-      case NodeDeleted -> change(event, Change.Kind.DELETED);
+      case NodeCreated -> change(event, StoreChangeEvent.Kind.CREATED);
+      case NodeDataChanged -> change(event, StoreChangeEvent.Kind.CHANGED);
+      case NodeDeleted -> change(event, StoreChangeEvent.Kind.DELETED);
       default -> Optional.empty();
     };
   }
 
-  private Optional<Change> change(WatchedEvent event, Change.Kind kind) {
+  private Optional<StoreChangeEvent> change(WatchedEvent event, StoreChangeEvent.Kind kind) {
     String entry = root.entry(event.getPath());
-    return entry.equals("/") ? Optional.empty() : Optional.of(new Change(entry, kind));
+    return entry.equals("/") ? Optional.empty() : Optional.of(new StoreChangeEvent(entry, kind));
   }
 }

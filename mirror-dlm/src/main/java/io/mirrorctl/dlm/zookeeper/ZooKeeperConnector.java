@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.StoreException;
@@ -61,7 +61,7 @@ final class ZooKeeperConnector {
     try {
       byte[] user = user();
       ZKClientConfig config = config(options);
-      open(new SessionClient(options, config, user), config, user);
+      open(new SingleSessionCurator(options, config, user), config, user);
     } catch (StoreException e) {
       fail(e);
     } catch (InterruptedException e) {
@@ -75,7 +75,7 @@ final class ZooKeeperConnector {
     loop.execute(() -> result.completeExceptionally(e));
   }
 
-  private void open(SessionClient connection, ZKClientConfig config, byte[] user)
+  private void open(SingleSessionCurator connection, ZKClientConfig config, byte[] user)
       throws StoreException, InterruptedException {
     boolean opened = false;
     try {
@@ -112,7 +112,7 @@ final class ZooKeeperConnector {
   }
 
   private void claim(
-      SessionClient connection, RootZnode root, List<ACL> owner, EnsembleDiagnosis diagnosis)
+      SingleSessionCurator connection, RootZnode root, List<ACL> owner, EnsembleDiagnosis diagnosis)
       throws StoreException, InterruptedException {
     try {
       checkPersistentWatchSupport(connection, root);
@@ -145,9 +145,10 @@ final class ZooKeeperConnector {
   }
 
   /**
-   * Verifies that the servers support persistent watches. Old servers accept every other request, so without this check a node would fail only after joining the cluster.
+   * Verifies that the servers support persistent watches. Old servers accept every other request,
+   * so without this check a node would fail only after joining the cluster.
    */
-  private static void checkPersistentWatchSupport(SessionClient connection, RootZnode root)
+  private static void checkPersistentWatchSupport(SingleSessionCurator connection, RootZnode root)
       throws Exception {
     Watcher nobody = _ -> {};
     connection
@@ -190,7 +191,7 @@ final class ZooKeeperConnector {
     Path file = options.user().get();
     String line;
     try {
-      line = SmallFile.readText(file).strip();
+      line = SizeLimitedFileIo.readText(file).strip();
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE, "user file %s cannot be read: %s".formatted(file, problem(e)), e);
@@ -230,7 +231,8 @@ final class ZooKeeperConnector {
     try {
       AppConfigurationEntry[] logins =
           Configuration.getConfiguration().getAppConfigurationEntry(JAAS_SECTION);
-      if (logins == null) { // Without this section, ZooKeeper's client would continue unauthenticated.
+      if (logins
+          == null) { // Without this section, ZooKeeper's client would continue unauthenticated.
         throw new StoreException(
             Kind.FILE_UNUSABLE,
             "JAAS configuration %s has no section %s".formatted(file, JAAS_SECTION));

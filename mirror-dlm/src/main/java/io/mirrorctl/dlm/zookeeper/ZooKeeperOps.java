@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -22,16 +22,21 @@ final class ZooKeeperOps {
   private ZooKeeperOps() {}
 
   /**
-   * Translates a commit into ZooKeeper operations. A write that would leave its znode at version -1 is repeated, so that no client sees that version. The repeated write goes at the end of the transaction, so that the other operations keep their indices.
+   * Translates a commit into ZooKeeper operations. A write that would leave its znode at version -1
+   * is repeated, so that no client sees that version. The repeated write goes at the end of the
+   * transaction, so that the other operations keep their indices.
    *
-   * <p>On servers that skip version -1 themselves (ZOOKEEPER-4743), the znode ends up at version 1 instead of 0. The writer then sees what looks like a concurrent change that stored the same data.
+   * <p>On servers that skip version -1 themselves (ZOOKEEPER-4743), the znode ends up at version 1
+   * instead of 0. The writer then sees what looks like a concurrent change that stored the same
+   * data.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {
     List<org.apache.zookeeper.Op> parts = new ArrayList<>();
     ops.forEach(op -> parts.add(toZooKeeper(op, root.znode(op.path()), owner)));
     for (StoreOp op : ops) {
-      if (op instanceof StoreOp.Put(var path, var data, var version) && version == Versions.LAST) {
+      if (op instanceof StoreOp.Put(var path, var data, var version)
+          && version == EntryVersions.LAST) {
         parts.add(org.apache.zookeeper.Op.setData(root.znode(path), data.toArray(), ANY_VERSION));
       }
     }

@@ -2,20 +2,20 @@ package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreCounts;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
-import io.mirrorctl.dlm.store.Versions;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -42,11 +42,29 @@ import org.apache.zookeeper.data.Stat;
 /**
  * A {@link Store} that is backed by one ZooKeeper session.
  *
- * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the store sends a barrier, which is a commit that changes nothing, before any other request. {@link SessionEvent#RECONNECTED} is reported when the barrier's response arrives. After the barrier, all reads see everything that any session committed earlier; ZooKeeper's {@code sync} does not guarantee this during a leader change. In addition, every request that this session sent before the barrier has either been applied or never will be.
+ * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the
+ * store sends a barrier, which is a commit that changes nothing, before any other request. {@link
+ * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. After the barrier, all
+ * reads see everything that any session committed earlier; ZooKeeper's {@code sync} does not
+ * guarantee this during a leader change. In addition, every request that this session sent before
+ * the barrier has either been applied or never will be.
  *
- * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper: <ul> <li>Every commit passes through the leader's log, even a commit that fails. The response to a commit therefore follows all earlier changes. <li>On one connection, a server sends watch events before later responses. <li>A server refuses sessions that have seen a newer state than its own, so no session sees the tree revert. <li>The leader refuses requests from sessions that have ended, and requests that arrive through a server that the session has left. <li>After reconnecting, the client registers its watches again before it sends anything else. </ul>
+ * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper:
  *
- * <p>Threading: all state is confined to the event loop. A request from another thread is first passed to the loop. Responses and events from the servers pass through ZooKeeper's single event thread and reach the loop in the same order.
+ * <ul>
+ *   <li>Every commit passes through the leader's log, even a commit that fails. The response to a
+ *       commit therefore follows all earlier changes.
+ *   <li>On one connection, a server sends watch events before later responses.
+ *   <li>A server refuses sessions that have seen a newer state than its own, so no session sees the
+ *       tree revert.
+ *   <li>The leader refuses requests from sessions that have ended, and requests that arrive through
+ *       a server that the session has left.
+ *   <li>After reconnecting, the client registers its watches again before it sends anything else.
+ * </ul>
+ *
+ * <p>Threading: all state is confined to the event loop. A request from another thread is first
+ * passed to the loop. Responses and events from the servers pass through ZooKeeper's single event
+ * thread and reach the loop in the same order.
  */
 public final class ZooKeeperStore implements Store {
   private enum State {
@@ -57,7 +75,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The divisor that is applied to the session timeout to obtain the retry delay for a request that overloaded servers have throttled.
+   * The divisor that is applied to the session timeout to obtain the retry delay for a request that
+   * overloaded servers have throttled.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -75,9 +94,10 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The sequence number of the most recent barrier. Responses to earlier barriers are ignored, because they prove nothing about requests that were sent later.
+   * The sequence number of the most recent barrier. Responses to earlier barriers are ignored,
+   * because they prove nothing about requests that were sent later.
    */
-  private int lastCheck;
+  private int lastBarrier;
 
   private volatile StoreCounts counts = StoreCounts.NONE;
 
@@ -107,7 +127,7 @@ public final class ZooKeeperStore implements Store {
    * Returns a future that completes on the loop once the servers have responded to a first commit.
    */
   CompletableFuture<ZooKeeperStore> open() {
-    connection.tellTo(event -> loop.execute(() -> onEvent(event)));
+    connection.setEventListener(event -> loop.execute(() -> onEvent(event)));
     loop.execute(this::sendBarrier);
     return opened;
   }
@@ -144,18 +164,18 @@ public final class ZooKeeperStore implements Store {
   // Requests
 
   @Override
-  public CompletableFuture<Optional<Entry>> read(String path) {
+  public CompletableFuture<Optional<StoreEntry>> read(String path) {
     String znode = root.znode(StorePath.entry(path));
-    var asked = new PendingRequest<Optional<Entry>>("read of " + path);
+    var asked = new PendingRequest<Optional<StoreEntry>>("read of " + path);
     return submitWithRetry(asked, 1, () -> read(znode, asked));
   }
 
-  private void read(String znode, PendingRequest<Optional<Entry>> asked) {
+  private void read(String znode, PendingRequest<Optional<StoreEntry>> asked) {
     session.getData(
         znode,
         false,
         (code, _, _, data, stat) -> {
-          if (code == Code.OK.intValue() && stat.getVersion() == Versions.NONE) {
+          if (code == Code.OK.intValue() && stat.getVersion() == EntryVersions.NONE) {
             advanceAndRead(znode, data, asked);
           } else {
             asked.read(code, Optional.empty(), () -> Optional.of(entry(data, stat)));
@@ -165,9 +185,12 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Advances a znode to version 0 and reads it again. This step is needed if another program has left the znode at version -1, because ZooKeeper treats -1 as "any version" and a commit could not check it.
+   * Advances a znode to version 0 and reads it again. This step is needed if another program has
+   * left the znode at version -1, because ZooKeeper treats -1 as "any version" and a commit could
+   * not check it.
    */
-  private void advanceAndRead(String znode, byte[] data, PendingRequest<Optional<Entry>> asked) {
+  private void advanceAndRead(
+      String znode, byte[] data, PendingRequest<Optional<StoreEntry>> asked) {
     connection.commit(
         ZooKeeperOps.advanceToZero(znode, data),
         (code, _, _) -> {
@@ -178,9 +201,9 @@ public final class ZooKeeperStore implements Store {
         });
   }
 
-  private static Entry entry(byte[] data, Stat stat) {
+  private static StoreEntry entry(byte[] data, Stat stat) {
     Bytes content = data == null ? Bytes.EMPTY : Bytes.of(data);
-    return new Entry(content, stat.getVersion(), stat.getEphemeralOwner());
+    return new StoreEntry(content, stat.getVersion(), stat.getEphemeralOwner());
   }
 
   @Override
@@ -200,10 +223,11 @@ public final class ZooKeeperStore implements Store {
   }
 
   @Override
-  public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
+  public CompletableFuture<StoreWatch> watch(
+      String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
     StorePath.any(path);
     var watch = new RegisteredWatch(path, depth, onChange);
-    var asked = new PendingRequest<Watch>("watch on " + path);
+    var asked = new PendingRequest<StoreWatch>("watch on " + path);
     loop.hop(() -> watches.add(path, depth, watch.told));
     return submitWithRetry(
         asked,
@@ -211,20 +235,20 @@ public final class ZooKeeperStore implements Store {
         () -> watches.register(path, depth, (code, _, _) -> asked.read(code, watch, () -> watch)));
   }
 
-  private final class RegisteredWatch implements Watch {
+  private final class RegisteredWatch implements StoreWatch {
     private final String path;
     private final WatchDepth depth;
-    private final Consumer<Change> onChange;
-    private final Consumer<Change> told = this::told;
+    private final Consumer<StoreChangeEvent> onChange;
+    private final Consumer<StoreChangeEvent> told = this::told;
     private volatile boolean removed;
 
-    RegisteredWatch(String path, WatchDepth depth, Consumer<Change> onChange) {
+    RegisteredWatch(String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
       this.path = path;
       this.depth = depth;
       this.onChange = onChange;
     }
 
-    private void told(Change change) {
+    private void told(StoreChangeEvent change) {
       if (!removed && !closed) {
         count(0, 0, 1);
         onChange.accept(change);
@@ -399,17 +423,18 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a barrier, which is a transaction that always succeeds and passes through the whole ensemble. After a lost connection, the barrier precedes all other requests.
+   * Sends a barrier, which is a transaction that always succeeds and passes through the whole
+   * ensemble. After a lost connection, the barrier precedes all other requests.
    */
   private void sendBarrier() {
     if (state == State.SUSPENDED) {
-      int number = ++lastCheck;
+      int number = ++lastBarrier;
       var check = org.apache.zookeeper.Op.check(root.path(), -1);
       connection.commit(
           List.of(check),
           (code, _, results) ->
               loop.execute(() -> {
-                if (number == lastCheck) {
+                if (number == lastBarrier) {
                   onBarrierResponse(code, results != null);
                 }
               }));

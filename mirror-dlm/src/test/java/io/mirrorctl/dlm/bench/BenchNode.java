@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.bench;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -92,7 +92,7 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
 
   static <T> T wait(CompletableFuture<T> future) {
     try {
-      return future.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      return future.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     } catch (InterruptedException | ExecutionException | TimeoutException e) {
       throw new IllegalStateException(e);
     }
@@ -128,7 +128,7 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
   }
 
   @Override
-  public void overturned(String found) {
+  public void membershipRevoked(String found) {
     throw new IllegalStateException(found);
   }
 

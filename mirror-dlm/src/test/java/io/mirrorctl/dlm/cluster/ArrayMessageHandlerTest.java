@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 
 class ArrayMessageHandlerTest {
   private final List<String> asked = new ArrayList<>();
-  private final Inboxes inbox = new Inboxes(array(), Runnable::run);
+  private final ArrayMessageHandlers inbox = new ArrayMessageHandlers(array(), Runnable::run);
 
   /** Returns an array stub that accepts every request. */
   private ArrayControl array() {
@@ -50,7 +50,7 @@ class ArrayMessageHandlerTest {
     var hold = new ClusterMessage.Hold(ClusterMessage.Change.OTHER, 8, Bits256.NONE);
     inbox.close();
     for (int again = 0; again < 2; again++) {
-      assertThat(inbox.receive(new Envelope(1, 1, hold))).isCompletedWithValue(Answer.Lost.UNTOLD);
+      assertThat(inbox.receive(new Envelope(1, 1, hold))).isCompletedWithValue(Answer.Lost.UNKNOWN);
     }
     tell(1, 2, new ClusterMessage.MetadataUpdated(8, 0));
     assertThat(inbox.receive(new Envelope(1, 3, hold))).isCompletedWithValue(new Answer.Accepted());

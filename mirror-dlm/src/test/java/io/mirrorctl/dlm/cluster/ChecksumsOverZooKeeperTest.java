@@ -74,7 +74,7 @@ class ChecksumsOverZooKeeperTest {
     cover();
     one.leave();
     two.leave();
-    rig.coherence(Coherence.RANGE_LOCKS);
+    rig.coherence(WriteCoherenceMode.RANGE_LOCKS);
     one = rig.node(1);
     two = rig.node(2);
     two.array().sync().speed(new SyncSpeed(1, 1));

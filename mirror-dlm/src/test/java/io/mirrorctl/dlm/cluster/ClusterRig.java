@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
@@ -19,11 +19,11 @@ import io.mirrorctl.dlm.lock.ForwardingStore;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.MemberSettings;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.LongSession;
@@ -57,7 +57,7 @@ import java.util.stream.Collectors;
  */
 final class ClusterRig implements AutoCloseable {
   static final int CHUNK = 64 << 10;
-  static final Duration PATIENCE = GiveUp.AFTER;
+  static final Duration PATIENCE = TestTimeout.AFTER;
 
   /** A heartbeat whose lease lasts 3 s of {@link StallTolerantClock}. */
   static final Heartbeat QUICK = new Heartbeat(100, 5, 6);
@@ -69,13 +69,13 @@ final class ClusterRig implements AutoCloseable {
   private EmbeddedZooKeeper servers;
   private Heartbeat heartbeat = QUICK;
   private boolean exact;
-  private Coherence coherence = Coherence.CLIENTS;
+  private WriteCoherenceMode coherence = WriteCoherenceMode.CLIENTS;
   private PathPolicy paths = PathPolicy.LEAVE;
   private final List<Path> files = new ArrayList<>();
   private final List<Node> nodes = new CopyOnWriteArrayList<>();
 
   /** The late writes of each node, which are kept for the lifetime of its process. */
-  private final Map<Integer, LateWrites> late = new ConcurrentHashMap<>();
+  private final Map<Integer, PostLeaseWriteRegistry> late = new ConcurrentHashMap<>();
 
   private ClusterRig(Path directory) throws Exception {
     this.directory = directory;
@@ -148,7 +148,7 @@ final class ClusterRig implements AutoCloseable {
   }
 
   /** Sets the coherence mode of future nodes. */
-  void coherence(Coherence other) {
+  void coherence(WriteCoherenceMode other) {
     coherence = other;
   }
 
@@ -291,7 +291,9 @@ final class ClusterRig implements AutoCloseable {
       node =
           ClusterNode.join(
               new ClusterNode.Self(
-                  "c", "node" + number, late.computeIfAbsent(number, _ -> new LateWrites())),
+                  "c",
+                  "node" + number,
+                  late.computeIfAbsent(number, _ -> new PostLeaseWriteRegistry())),
               MemberSettings.of(number).with(heartbeat),
               loop -> timeout -> connect(timeout, loop),
               ClusterNode.Judges.NONE,
@@ -323,8 +325,8 @@ final class ClusterRig implements AutoCloseable {
               }
 
               @Override
-              public CompletableFuture<Watch> watch(
-                  String path, WatchDepth depth, Consumer<Change> onChange) {
+              public CompletableFuture<StoreWatch> watch(
+                  String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
                 return super.watch(
                     path,
                     depth,

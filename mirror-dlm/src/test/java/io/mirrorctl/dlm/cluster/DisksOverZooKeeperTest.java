@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.RefusedByPeerException;
@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests adding and removing disks, with real ZooKeeper servers. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class DisksOverZooKeeperTest {
   private static final SearchTime NONE =
       unseen -> {
@@ -101,7 +101,7 @@ class DisksOverZooKeeperTest {
       two.write(0, 5, CHUNK); // No I/O is held meanwhile.
       assertThat(adding).isNotDone();
       two.finds(true);
-      adding.orTimeout(GiveUp.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join();
+      adding.orTimeout(TestTimeout.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join();
       assertThat(disks(one)).isEqualTo(disks(two)).hasSize(3);
     }
   }
@@ -155,8 +155,8 @@ class DisksOverZooKeeperTest {
           });
       asked.await();
       one.die();
-      assertThatThrownBy(
-              () -> adding.orTimeout(GiveUp.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join())
+      assertThatThrownBy(() ->
+              adding.orTimeout(TestTimeout.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join())
           .hasCauseInstanceOf(IOException.class);
       two.awaitMembers(two, three);
       two.awaitQuiet();

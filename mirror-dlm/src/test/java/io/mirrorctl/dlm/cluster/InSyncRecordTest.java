@@ -6,8 +6,8 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import java.util.Map;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
@@ -84,7 +84,7 @@ class InSyncRecordTest {
       String what, int device, long events, boolean interrupted, boolean missing, boolean stale) {
     Superblock disk =
         Superblock.builder()
-            .with(Feature.CLUSTERED)
+            .with(SuperblockFeature.CLUSTERED)
             .raidDisks(2)
             .devRoles(ImmutableIntArray.of(0, 1))
             .deviceUuid(new UUID(0, device))

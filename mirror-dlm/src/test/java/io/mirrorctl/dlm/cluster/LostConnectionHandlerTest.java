@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.Cut;
@@ -21,8 +21,8 @@ class LostConnectionHandlerTest {
 
   private final List<LostSession> cut = new ArrayList<>();
 
-  private RemoteSessions sessions(boolean isLost) {
-    return new RemoteSessions() {
+  private LostSessionRecovery sessions(boolean isLost) {
+    return new LostSessionRecovery() {
       @Override
       public Optional<LostSession> lost() {
         return Optional.of(SESSION).filter(_ -> isLost);
@@ -56,7 +56,7 @@ class LostConnectionHandlerTest {
                       default -> throw new AssertionError(method);
                     });
     return LostConnectionHandler.answer(
-        new Cut(1, SESSION), array, new DiskPaths(PathPolicy.LEAVE, Env.system()));
+        new Cut(1, SESSION), array, new DiskPathFailureCheck(PathPolicy.LEAVE, Env.system()));
   }
 
   @Test

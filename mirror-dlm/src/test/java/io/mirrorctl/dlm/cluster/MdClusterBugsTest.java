@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.cluster;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncSpeed;
@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Bugs that Linux md-cluster had. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class MdClusterBugsTest {
   private static final SearchTime NONE =
       unseen -> {
@@ -57,8 +57,8 @@ class MdClusterBugsTest {
       CompletableFuture<Void> here = changing(one, rig.newDisk("x"));
       CompletableFuture<Void> there = changing(two, rig.newDisk("y"));
 
-      here.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      there.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(one.states()).containsOnlyOnce("recovering");
       assertThat(one.halts()).isEmpty();
       assertThat(two.halts()).isEmpty();
@@ -106,9 +106,9 @@ class MdClusterBugsTest {
       List<CompletableFuture<Void>> joins =
           late.stream().map(node -> inParallel(() -> assemble(node))).toList();
 
-      change.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      change.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       for (CompletableFuture<Void> join : joins) {
-        join.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        join.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
       one.awaitMembers(one, late.get(0), late.get(1));
       assertThat(late).allMatch(node -> node.halts().isEmpty());

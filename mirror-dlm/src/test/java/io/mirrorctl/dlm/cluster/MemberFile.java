@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LeasedChange;
+import io.mirrorctl.core.block.LeaseCheckedWrite;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -98,7 +98,7 @@ final class MemberFile implements BlockDevice {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     check();
-    if (!LeasedChange.current().map(LeasedChange::mayContinue).orElse(true)) {
+    if (!LeaseCheckedWrite.current().map(LeaseCheckedWrite::mayContinue).orElse(true)) {
       throw new DeviceException(IoFailure.CLOSED, name() + ": the lease is not valid");
     }
     hook.at(offset, from.remaining());

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -141,7 +141,7 @@ class NodeDeathTest {
               // The node is dead.
             }
           });
-      assertThat(died.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(died.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       // The write waits until the dead node's change is settled.
       first.write(CHUNK, 1, 4096);
       third.write(2 * CHUNK, 3, 4096);
@@ -150,7 +150,7 @@ class NodeDeathTest {
       assertThat(first.states()).isEqualTo(third.states());
       first.awaitFree(1);
       first.awaitQuiet();
-      failing.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      failing.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(third.states()).containsExactly("in-sync", "faulty");
       String disk = first.member(1).name();
       first.array().array().members().reAdd(disk);
@@ -177,9 +177,9 @@ class NodeDeathTest {
       assertThat(here).isNotDone();
       assertThat(there).isNotDone();
       second.die();
-      here.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(first.slots().get(1)).isEqualTo(new SlotState.Free());
-      there.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     }
   }
 
@@ -257,7 +257,7 @@ class NodeDeathTest {
       assertThatThrownBy(() -> write.get(300, TimeUnit.MILLISECONDS))
           .isInstanceOf(TimeoutException.class);
       third.hookReads((_, _) -> {});
-      write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(third.slots().get(1)).isEqualTo(new SlotState.Free());
       assertThat(first.read(0, 4096)).isEqualTo(bytes(3, 4096));
     }
@@ -271,7 +271,7 @@ class NodeDeathTest {
       second.write(0, 2, 4096);
       var ejected = first.node().membership().eject(2, Vouch.NO, "test");
       await().atMost(PATIENCE).until(() -> !second.halts().isEmpty());
-      var _ = ejected.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      var _ = ejected.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(second.array().halted()).isPresent();
       assertThatThrownBy(() -> second.write(0, 3, 4096)).isInstanceOf(DeviceException.class);
       assertThatThrownBy(() -> second.read(0, 4096)).isInstanceOf(DeviceException.class);

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
@@ -53,7 +53,8 @@ class PathDiagnosisTest {
                     });
     var inbox = new ArrayMessageHandler(null, null, env, _ -> {});
     inbox.open(array);
-    return new PathDiagnosis(null, null, inbox, new DiskPaths(PathPolicy.LEAVE, env), env);
+    return new PathDiagnosis(
+        null, null, inbox, new DiskPathFailureCheck(PathPolicy.LEAVE, env), env);
   }
 
   /**
@@ -64,7 +65,7 @@ class PathDiagnosisTest {
     nanos.addAndGet(pause.toNanos());
     int before = probes.get();
     return await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> looks.diagnose().get(), _ -> probes.get() > before);
   }
 

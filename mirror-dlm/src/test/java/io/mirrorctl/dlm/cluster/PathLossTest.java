@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RetryElsewhereException;
@@ -32,7 +32,7 @@ import org.junit.jupiter.api.io.TempDir;
 class PathLossTest {
   @TempDir private Path directory;
 
-  private static PathLost awaitLost(ClusterRig.Node node) throws Exception {
+  private static PathLossReason awaitLost(ClusterRig.Node node) throws Exception {
     return node.array().lost().get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
   }
 
@@ -49,10 +49,10 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(CHUNK, 2, 4096))
           .isInstanceOf(RetryElsewhereException.class);
 
-      PathLost why = awaitLost(second);
+      PathLossReason why = awaitLost(second);
       assertThat(why.disk()).contains(second.status().members().get(1).disk());
       assertThat(why.reachedBy()).isEqualTo(OptionalInt.of(1));
-      assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("given up");
+      assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
       first.awaitQuiet();
       assertThat(first.states()).containsExactly("in-sync", "in-sync");
@@ -78,7 +78,7 @@ class PathLossTest {
         writes.add(nodes.get(i).tryWriting((long) i * CHUNK, i + 1));
       }
       for (CompletableFuture<Boolean> write : writes) {
-        assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+        assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       }
       for (ClusterRig.Node node : nodes) {
         assertThat(node.states()).containsExactly("in-sync", "faulty");
@@ -130,8 +130,8 @@ class PathLossTest {
       second.member(1).fail();
       var here = first.tryWriting(0, 1);
       var there = second.tryWriting(CHUNK, 2);
-      boolean firstDid = here.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      boolean secondDid = there.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      boolean firstDid = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean secondDid = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(firstDid ^ secondDid).as("first %s, second %s", firstDid, secondDid).isTrue();
       ClusterRig.Node stays = firstDid ? first : second;
       ClusterRig.Node leaves = firstDid ? second : first;
@@ -157,7 +157,7 @@ class PathLossTest {
           .isInstanceOf(RetryElsewhereException.class);
       var _ = awaitLost(second);
       assertThat(second.array().hasKeptAll()).as("others go on with the disks").isTrue();
-      assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("given up");
+      assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
       first.write(0, 3, 4096);
       assertThat(first.states()).containsExactly("in-sync", "in-sync");
@@ -173,7 +173,7 @@ class PathLossTest {
       ClusterRig.Node second = rig.node(2);
       first.array().array().members().fail(first.status().members().get(1).disk());
       second.member(0).fail();
-      assertThat(second.tryWriting(0, 1).get(GiveUp.SECONDS, TimeUnit.SECONDS)).isFalse();
+      assertThat(second.tryWriting(0, 1).get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isFalse();
       var _ = awaitLost(second);
       first.awaitFree(1);
       first.write(0, 3, 4096);
@@ -234,7 +234,7 @@ class PathLossTest {
       second.write(0, 2, 4096);
       second.member(2).fail(); // The node has not noticed yet.
       first.array().array().members().fail(first.status().members().get(1).disk());
-      PathLost why = awaitLost(second);
+      PathLossReason why = awaitLost(second);
       assertThat(why.text(Integer::toString)).contains("member2");
       first.awaitFree(1);
       first.write(CHUNK, 1, 4096);
@@ -326,7 +326,7 @@ class PathLossTest {
     CompletableFuture<Boolean> write = node.tryWriting(0, 2);
     wait(begun);
     other.array().array().members().fail(other.status().members().get(1).disk());
-    assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
     CompletableFuture<Void> stopped =
         CompletableFuture.runAsync(() -> {
           try {
@@ -357,7 +357,7 @@ class PathLossTest {
       assertThat(stopped).isNotDone();
 
       answer.countDown();
-      stopped.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      stopped.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       first.array().array().members().reAdd(disk);
       await()
           .atMost(PATIENCE)
@@ -377,7 +377,7 @@ class PathLossTest {
 
       second.die();
 
-      assertThatThrownBy(() -> stopped.get(GiveUp.SECONDS, TimeUnit.SECONDS))
+      assertThatThrownBy(() -> stopped.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
           .hasMessageContaining("was not released");
     } finally {
       answer.countDown();
@@ -450,7 +450,7 @@ class PathLossTest {
             .as("what was read is still there; the member is filled: %s", filled)
             .isTrue();
       }
-      write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     }
   }
 
@@ -479,7 +479,8 @@ class PathLossTest {
           });
 
       second.member(1).fail();
-      assertThat(second.tryWriting(4 << 20, 2).get(GiveUp.SECONDS, TimeUnit.SECONDS)).isFalse();
+      assertThat(second.tryWriting(4 << 20, 2).get(TestTimeout.SECONDS, TimeUnit.SECONDS))
+          .isFalse();
       wait(left);
       long events = first.status().events();
       await()

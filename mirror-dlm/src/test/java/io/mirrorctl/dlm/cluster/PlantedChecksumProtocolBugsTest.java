@@ -25,8 +25,8 @@ class PlantedChecksumProtocolBugsTest {
   @Test
   void theSettingIsNotRestored() throws Exception {
     PlantedBug.of(
-            "SR16: an interrupted change of the checksums keeps all nodes out",
-            "dlm/cluster/Takeover",
+            "SR16: an interrupted change of the checksum setting prevents nodes from joining",
+            "dlm/cluster/DeadNodeTakeover",
             "checksums.restoreSetting(array);",
             "")
         .with("dlm/cluster/ArrayJoin", "FULL_RETRIES = 120;", "FULL_RETRIES = 2;")

@@ -4,8 +4,8 @@ import static io.mirrorctl.dlm.cluster.ClusterRig.PATIENCE;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -67,7 +67,7 @@ class SharedArrayStormTest {
         rounds++;
       }
       for (CompletableFuture<Void> writer : running) {
-        writer.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        writer.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
       ClusterRig.Node last = writers.getFirst().node;
       String disk = last.member(1).name();

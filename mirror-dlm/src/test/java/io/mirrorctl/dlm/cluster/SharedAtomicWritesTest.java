@@ -7,7 +7,7 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.primitives.Bytes;
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
@@ -35,7 +35,7 @@ class SharedAtomicWritesTest {
 
   private ClusterRig rig() throws Exception {
     ClusterRig rig = ClusterRig.start(directory, 4);
-    rig.coherence(Coherence.RANGE_LOCKS);
+    rig.coherence(WriteCoherenceMode.RANGE_LOCKS);
     return rig;
   }
 
@@ -150,13 +150,13 @@ class SharedAtomicWritesTest {
             }
           });
       CompletableFuture<Boolean> _ = begin(() -> writeAtomically(dying, AT, 2));
-      assertThat(half.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(half.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       await().until(() -> rig.onMember(1 - reader, AT, 1)[0] == 2);
       assertThat(rig.onMember(reader, AT, 1)[0]).isEqualTo((byte) 1);
       var seen = new AtomicReference<byte[]>();
       CompletableFuture<Boolean> read = begin(() -> seen.set(second.read(AT, BYTES)));
       dying.die();
-      assertThat(read.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(read.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       assertThat(values(seen.get())).containsExactly((byte) 2);
       third.write(AT, 3, BYTES);
       second.awaitFree(0);
@@ -207,7 +207,7 @@ class SharedAtomicWritesTest {
       second.awaitQuiet();
       assertThat(values(second.read(AT, BYTES))).containsExactly((byte) 3);
       assertThat(values(rig.onMembers(AT, BYTES))).containsExactly((byte) 3);
-      assertThat(written.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isFalse();
+      assertThat(written.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isFalse();
       assertThat(losing.halts()).isNotEmpty();
     }
   }

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.store.StoreCounts;
 import java.io.IOException;
@@ -35,7 +35,7 @@ class SharedFaultsTest {
         writes.add(nodes.get(i).tryWriting((long) i * CHUNK, i + 1));
       }
       for (CompletableFuture<Boolean> write : writes) {
-        assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+        assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       }
       for (ClusterRig.Node node : nodes) {
         assertThat(node.states()).containsExactly("in-sync", "faulty");
@@ -55,8 +55,8 @@ class SharedFaultsTest {
       second.member(1).fail();
       var here = first.tryWriting(0, 1);
       var there = second.tryWriting(CHUNK, 2);
-      boolean firstDid = here.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      boolean secondDid = there.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      boolean firstDid = here.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+      boolean secondDid = there.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       // One of the nodes either treats its disk as the last one and passes its errors to clients,
       // or halts.
       assertThat(firstDid ^ secondDid).as("first %s, second %s", firstDid, secondDid).isTrue();
@@ -75,7 +75,7 @@ class SharedFaultsTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.member(1).fail();
-      assertThat(second.tryWriting(0, 1).get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(second.tryWriting(0, 1).get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       assertThat(first.states()).containsExactly("in-sync", "faulty");
       long events = first.status().events();
       String disk = first.status().members().get(1).disk();
@@ -102,7 +102,7 @@ class SharedFaultsTest {
       List<ClusterRig.Node> nodes = List.of(rig.member(1), rig.member(2), rig.member(3));
       var joins = nodes.stream().map(node -> CompletableFuture.runAsync(() -> join(node))).toList();
       for (CompletableFuture<Void> join : joins) {
-        join.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        join.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
       assertThat(nodes).extracting(node -> node.array().slot()).containsExactlyInAnyOrder(0, 1, 2);
       nodes.get(1).write(0, 5, 4096);
@@ -112,7 +112,7 @@ class SharedFaultsTest {
       var leaves =
           nodes.stream().map(node -> CompletableFuture.runAsync(() -> leave(node))).toList();
       for (CompletableFuture<Void> leave : leaves) {
-        leave.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        leave.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
       assertThat(rig.resyncOffset(0)).isEqualTo(Superblock.MAX_SECTOR);
     }

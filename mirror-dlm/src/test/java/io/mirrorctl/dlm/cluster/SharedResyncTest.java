@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.SectorRange;
@@ -45,8 +45,8 @@ class SharedResyncTest {
         assertThat(write).isNotDone();
         assertThat(later).isNotDone();
         permit.announce(List.of());
-        write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-        later.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+        later.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       }
       assertThat(first.read(0, 4096)).isEqualTo(bytes(2, 4096));
       assertThat(first.read(4096, 4096)).isEqualTo(bytes(3, 4096));
@@ -65,11 +65,11 @@ class SharedResyncTest {
       await().atMost(PATIENCE).until(copying::isWanted);
       assertThat(waiting).isNotDone();
       copying.close();
-      ClusterPort.Permit repair = repairing.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      ClusterPort.Permit repair = repairing.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       assertThat(waiting).isNotDone();
       assertThat(repair.isWanted()).isFalse();
       repair.close();
-      waiting.get(GiveUp.SECONDS, TimeUnit.SECONDS).close();
+      waiting.get(TestTimeout.SECONDS, TimeUnit.SECONDS).close();
     }
   }
 
@@ -80,20 +80,23 @@ class SharedResyncTest {
       ClusterRig.Node second = rig.node(2);
       await().atMost(PATIENCE).until(() -> copier(first).isEmpty());
       try (ClusterPort.Permit _ = second.array().port().beginResync()) {
-        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.COPY));
+        assertThat(copier(first))
+            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.COPY));
       }
       try (ClusterPort.Permit _ = second.array().port().beginCheck()) {
-        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.CHECK));
+        assertThat(copier(first))
+            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.CHECK));
       }
       try (ClusterPort.Permit _ = second.array().port().beginFill()) {
-        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.FILL));
+        assertThat(copier(first))
+            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.FILL));
       }
       assertThat(copier(first)).isEmpty();
     }
   }
 
-  private static Optional<Copier> copier(ClusterRig.Node node) throws Exception {
-    return node.array().copier().get(GiveUp.SECONDS, TimeUnit.SECONDS);
+  private static Optional<ResyncOwner> copier(ClusterRig.Node node) throws Exception {
+    return node.array().copier().get(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 
   private static CompletableFuture<ClusterPort.Permit> begin(ClusterRig.Node node, boolean repair) {
@@ -117,7 +120,7 @@ class SharedResyncTest {
         var waiting = begin(second, false);
         assertThat(waiting).isNotDone();
         second.array().stop();
-        assertThatThrownBy(() -> waiting.get(GiveUp.SECONDS, TimeUnit.SECONDS))
+        assertThatThrownBy(() -> waiting.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
             .hasMessageContaining("stopped");
       }
     }

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.DeviceException;
@@ -90,7 +90,7 @@ class SharedWindowsTest {
     copying.watch(rig, one);
     copying.watch(rig, two);
     one.array().array().members().reAdd(disk);
-    assertThat(copying.reached.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(copying.reached.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
     return copying;
   }
 

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests resizing an array that several nodes use, with real ZooKeeper servers. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SizeOverZooKeeperTest {
   private static final int LARGER_BYTES = 32 << 20;
 
@@ -105,7 +105,7 @@ class SizeOverZooKeeperTest {
               // The node is dead.
             }
           });
-      assertThat(died.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+      assertThat(died.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
       two.write(0, 2, CHUNK); // The write waits until the change is settled.
       two.awaitFree(0);
       two.awaitQuiet();

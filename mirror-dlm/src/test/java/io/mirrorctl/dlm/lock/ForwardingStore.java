@@ -1,13 +1,13 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreCounts;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
 import java.util.List;
@@ -29,7 +29,8 @@ public abstract class ForwardingStore implements Store {
   }
 
   @Override
-  public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
+  public CompletableFuture<StoreWatch> watch(
+      String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
     return store.watch(path, depth, onChange);
   }
 
@@ -49,7 +50,7 @@ public abstract class ForwardingStore implements Store {
   }
 
   @Override
-  public CompletableFuture<Optional<Entry>> read(String path) {
+  public CompletableFuture<Optional<StoreEntry>> read(String path) {
     return store.read(path);
   }
 

@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -95,8 +95,8 @@ class GrantQueueHistoriesTest {
       }
     }
 
-    private static Owner owner(int number) {
-      return new Owner(number, 100 + number);
+    private static LockOwner owner(int number) {
+      return new LockOwner(number, 100 + number);
     }
 
     void run() {

@@ -16,30 +16,30 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class GrantQueueTest {
-  private static final Owner A = new Owner(0, 10);
-  private static final Owner B = new Owner(1, 11);
-  private static final Owner C = new Owner(2, 12);
+  private static final LockOwner A = new LockOwner(0, 10);
+  private static final LockOwner B = new LockOwner(1, 11);
+  private static final LockOwner C = new LockOwner(2, 12);
   private static final Bytes ONES = filled(1);
   private static final Bytes NOTE = Bytes.utf8("no");
 
   private LockRecord record = LockRecord.NEW;
   private long requests;
 
-  private Outcome ask(Owner owner, LockMode mode) {
+  private Outcome ask(LockOwner owner, LockMode mode) {
     return ask(owner, LockRequest.to(mode));
   }
 
-  private Outcome ask(Owner owner, LockRequest request) {
+  private Outcome ask(LockOwner owner, LockRequest request) {
     return apply(owner, new LockOp.Acquire(request));
   }
 
-  private Outcome apply(Owner owner, LockOp op) {
+  private Outcome apply(LockOwner owner, LockOp op) {
     GrantQueue.Result result = GrantQueue.apply(record, owner, ++requests, op, 0);
     record = result.record();
     return result.outcome();
   }
 
-  private Optional<LockMode> held(Owner owner) {
+  private Optional<LockMode> held(LockOwner owner) {
     return record.of(owner).flatMap(entry -> entry.state().heldMode());
   }
 

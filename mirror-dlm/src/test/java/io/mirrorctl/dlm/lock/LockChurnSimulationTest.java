@@ -34,10 +34,10 @@ class LockChurnSimulationTest {
 
   @ParameterizedTest
   @EnumSource
-  void aBugThatIsPlantedInRemovalsIsFound(BadSweep.Bug bug) {
+  void aBugThatIsPlantedInRemovalsIsFound(FaultyCleanupStore.Bug bug) {
     assertThat(
             LongStream.range(0, 300)
-                .filter(seed -> isWrong(seed, s -> new BadSweep(s, bug)))
+                .filter(seed -> isWrong(seed, s -> new FaultyCleanupStore(s, bug)))
                 .findFirst())
         .as("a seed that finds %s", bug)
         .isPresent();

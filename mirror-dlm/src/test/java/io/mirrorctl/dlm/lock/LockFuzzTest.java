@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;

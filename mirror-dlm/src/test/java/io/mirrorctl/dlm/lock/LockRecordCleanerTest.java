@@ -8,10 +8,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.dlm.lock.LockRig.RigNode;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -172,7 +172,7 @@ class LockRecordCleanerTest {
     }
 
     @Override
-    public CompletableFuture<Optional<Entry>> read(String path) {
+    public CompletableFuture<Optional<StoreEntry>> read(String path) {
       return super.read(path)
           .thenApply(entry -> {
             if (path.endsWith(last) && !read) {
@@ -241,11 +241,11 @@ class LockRecordCleanerTest {
     }
 
     @Override
-    public CompletableFuture<Optional<Entry>> read(String path) {
+    public CompletableFuture<Optional<StoreEntry>> read(String path) {
       return super.read(path)
           .thenApply(found ->
-              found.map(
-                  entry -> new Entry(entry.data(), entry.version() + age(path), entry.session())));
+              found.map(entry ->
+                  new StoreEntry(entry.data(), entry.version() + age(path), entry.session())));
     }
 
     @Override

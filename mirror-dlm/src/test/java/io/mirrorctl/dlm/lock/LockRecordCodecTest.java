@@ -3,9 +3,9 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Arrays;
 import java.util.HexFormat;
@@ -32,14 +32,14 @@ class LockRecordCodecTest {
           42,
           new ValueBlock(filled(), true),
           List.of(
-              new Entry(new Owner(0, 7), new State.Granted(LockMode.CR), 1, 1000, Bytes.EMPTY),
+              new Entry(new LockOwner(0, 7), new State.Granted(LockMode.CR), 1, 1000, Bytes.EMPTY),
               new Entry(
-                  new Owner(1, 8),
+                  new LockOwner(1, 8),
                   new State.Converting(LockMode.CR, LockMode.EX),
                   3,
                   0,
                   Bytes.utf8("no")),
-              new Entry(new Owner(255, 9), new State.Waiting(LockMode.PR), 4, 2, Bytes.EMPTY)));
+              new Entry(new LockOwner(255, 9), new State.Waiting(LockMode.PR), 4, 2, Bytes.EMPTY)));
 
   private static Bytes filled() {
     byte[] content = new byte[ValueBlock.BYTES];
@@ -90,7 +90,7 @@ class LockRecordCodecTest {
         Stream.iterate(0, slot -> slot + 1)
             .limit(LockspaceSettings.MAX_SLOTS)
             .map(slot ->
-                new Entry(new Owner(slot, slot), new State.Granted(LockMode.NL), 1, 1, note))
+                new Entry(new LockOwner(slot, slot), new State.Granted(LockMode.NL), 1, 1, note))
             .toList();
     LockRecord full = new LockRecord(1, ValueBlock.ZERO, entries);
     assertThat(LockRecordCodec.encode(full).size()).isLessThan(100 * entries.size());

@@ -25,8 +25,8 @@ public final class LockRecords {
     DEADLOCK
   }
 
-  private static Owner owner(int slot) {
-    return new Owner(slot, 1);
+  private static LockOwner owner(int slot) {
+    return new LockOwner(slot, 1);
   }
 
   private LockRecord of(String resource) {

@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.dlm.simulation.MemoryServers;
-import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
@@ -33,7 +33,7 @@ final class LockRig {
   static final String ALWAYS = "/always";
 
   final Simulation simulation;
-  final MemoryServers servers;
+  final SimulatedZooKeeper servers;
   final List<RigNode> nodes = new ArrayList<>();
 
   /** Wraps the store that the lock manager uses. */
@@ -45,14 +45,14 @@ final class LockRig {
   /** The maximum delay before a node learns that the cluster's view has changed. */
   Duration maxNotificationDelay = Duration.ZERO;
 
-  private final MemoryStore membership;
+  private final SimulatedStoreClient membership;
   private final Set<Long> view = new HashSet<>();
   private long nextIncarnation = 1;
   private int nodeCount;
 
   LockRig(long seed) {
     simulation = new Simulation(seed);
-    servers = new MemoryServers(simulation);
+    servers = new SimulatedZooKeeper(simulation);
     membership = servers.connect(simulation.node("membership"), Duration.ofDays(1));
     await(
         membership.commit(
@@ -131,7 +131,7 @@ final class LockRig {
   /** A node and the notifications that it receives from its lockspace. */
   static final class RigNode implements Standing, LockspaceListener {
     final SimulatedNode node;
-    final MemoryStore store;
+    final SimulatedStoreClient store;
     final List<String> told = new ArrayList<>();
     Lockspace lockspace;
     boolean leaseIsOver;
@@ -237,7 +237,7 @@ final class LockRig {
     }
 
     @Override
-    public void overturned(String found) {
+    public void membershipRevoked(String found) {
       boolean stands = rig.servers.peek(path()).filter(entry -> entry.version() == 0).isPresent();
       Invariant.check(!stands, "%s is not ejected, but told it is over: %s", this, found);
       overturned = true;

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.LockRig.RigNode;
-import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
 import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -160,11 +160,11 @@ final class LockSimulation {
     }
     LockWorker worker = alive.get(random.nextInt(alive.size()));
     SimulatedNode node = node(worker).node;
-    MemoryStore store = node(worker).store;
+    SimulatedStoreClient store = node(worker).store;
     switch (random.nextInt(9)) {
       case 0 -> store.dropConnection();
       case 1, 2 -> {
-        MemoryStore.Fate[] fates = MemoryStore.Fate.values();
+        SimulatedStoreClient.Fate[] fates = SimulatedStoreClient.Fate.values();
         store.loseAnswer(random.nextInt(1, 6), fates[random.nextInt(fates.length)]);
       }
       case 3 -> {

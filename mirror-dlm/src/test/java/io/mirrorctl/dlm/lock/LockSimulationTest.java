@@ -17,12 +17,12 @@ import org.junit.jupiter.params.provider.EnumSource;
  * Runs many simulations of a lockspace. {@code -Dmirrorctl.lock.seed=SEED} replays one run and
  * prints its log.
  *
- * <p>The test's sensitivity was verified with planted bugs. The bugs of {@link Saboteur} remain
- * part of the test. The following were each planted once, manually, in the lock manager: grants
- * reported between prep and done, a death reported without prep, a lost response treated as a
- * failed commit, no re-read after a reconnection, a watch set too late, a change not recognized as
- * new, a purge that grants no waiting request, a purge that only its initiator continues, and a
- * joining node treated as dead.
+ * <p>The test's sensitivity was verified with planted bugs. The bugs of {@link
+ * SafeguardRemovingStore} remain part of the test. The following were each planted once, manually,
+ * in the lock manager: grants reported between prep and done, a death reported without prep, a lost
+ * response treated as a failed commit, no re-read after a reconnection, a watch set too late, a
+ * change not recognized as new, a purge that grants no waiting request, a purge that only its
+ * initiator continues, and a joining node treated as dead.
  *
  * <p>The test does not detect an incorrect grant order, a deadlocked request that is queued, or a
  * cancelled request that leaves later requests blocked, because all requests here are eventually
@@ -63,10 +63,10 @@ class LockSimulationTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void aBugThatIsPlantedIsFound(Saboteur.Bug bug) {
+  void aBugThatIsPlantedIsFound(SafeguardRemovingStore.Bug bug) {
     long found =
         LongStream.range(0, 1000)
-            .filter(seed -> isWrong(seed, store -> new Saboteur(store, bug)))
+            .filter(seed -> isWrong(seed, store -> new SafeguardRemovingStore(store, bug)))
             .findFirst()
             .orElse(-1);
     assertThat(found).as("a seed that finds %s", bug).isNotNegative();

@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -38,11 +38,11 @@ class LockVersionOverflowTest {
     }
 
     @Override
-    public CompletableFuture<Optional<Entry>> read(String path) {
+    public CompletableFuture<Optional<StoreEntry>> read(String path) {
       return super.read(path)
           .thenApply(found ->
               found.map(entry ->
-                  new Entry(entry.data(), shift(path, entry.version(), 1), entry.session())));
+                  new StoreEntry(entry.data(), shift(path, entry.version(), 1), entry.session())));
     }
 
     @Override

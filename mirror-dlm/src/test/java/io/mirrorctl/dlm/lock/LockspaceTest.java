@@ -10,13 +10,13 @@ import static io.mirrorctl.dlm.lock.LockRig.filled;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.lock.LockRig.RigNode;
-import io.mirrorctl.dlm.simulation.MemoryStore;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -123,8 +123,8 @@ class LockspaceTest {
         store ->
             new ForwardingStore(store) {
               @Override
-              public CompletableFuture<Watch> watch(
-                  String path, WatchDepth depth, Consumer<Change> onChange) {
+              public CompletableFuture<StoreWatch> watch(
+                  String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
                 return super.watch(
                     path,
                     depth,
@@ -175,7 +175,7 @@ class LockspaceTest {
         .isInstanceOfSatisfying(
             JoinOutcome.Joined.class, joined -> a.lockspace = joined.lockspace());
     String view = new LockspaceZnodes("space").view();
-    Optional<Entry> before = rig.servers.peek(view);
+    Optional<StoreEntry> before = rig.servers.peek(view);
     rig.await(a.lockspace.leave(Lockspace.Leaving.CLEAN));
     rig.storeWrapper =
         store ->
@@ -183,7 +183,7 @@ class LockspaceTest {
               private boolean behind = true;
 
               @Override
-              public CompletableFuture<Optional<Entry>> read(String path) {
+              public CompletableFuture<Optional<StoreEntry>> read(String path) {
                 return behind && path.equals(view)
                     ? CompletableFuture.completedFuture(before)
                     : super.read(path);
@@ -449,7 +449,7 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aLeaveRecognisesItsOwnSuccessWhenItsAnswerIsLost(MemoryStore.Fate fate) {
+  void aLeaveRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
     rig.member();
     for (int commit = 1; commit <= 2; commit++) {
       RigNode b = rig.member();
@@ -462,7 +462,7 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aJoinRecognisesItsOwnSuccessWhenItsAnswerIsLost(MemoryStore.Fate fate) {
+  void aJoinRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
     for (int slot = 0; slot < 4; slot++) {
       RigNode node = rig.node();
       node.store.loseAnswer(1, fate);
@@ -522,7 +522,7 @@ class LockspaceTest {
 
   @ParameterizedTest
   @EnumSource
-  void aRequestRecognisesItsOwnSuccessWhenItsAnswerIsLost(MemoryStore.Fate fate) {
+  void aRequestRecognisesItsOwnSuccessWhenItsAnswerIsLost(SimulatedStoreClient.Fate fate) {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     Lock other = a.lockspace.lock("s");
@@ -622,7 +622,7 @@ class LockspaceTest {
     assertThat(resource.held()).extracting(LockTable.Held::mode).containsExactly(CR);
     assertThat(resource.held().getFirst().note()).isEqualTo(Bytes.utf8("hello"));
     assertThat(resource.waiting().getFirst().wanted()).isEqualTo(EX);
-    assertThat(resource.waiting().getFirst().behind()).containsExactly(new Owner(0, 1));
+    assertThat(resource.waiting().getFirst().behind()).containsExactly(new LockOwner(0, 1));
   }
 
   @Test

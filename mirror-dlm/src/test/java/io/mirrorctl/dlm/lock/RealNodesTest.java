@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.lock.History.Event;
 import io.mirrorctl.dlm.lock.History.What;
 import io.mirrorctl.dlm.zookeeper.ChildJvm;
@@ -34,7 +34,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class RealNodesTest {
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final int PROCESSES = 3;
   private static final int NODES_EACH = 2;
 
@@ -191,7 +191,7 @@ class RealNodesTest {
     void restart() {
       boolean wasAlive = process.isAlive();
       process.kill();
-      var _ = reading.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+      var _ = reading.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
       assertThat(wasAlive).as("a child ended by itself: %s", words).isTrue();
       long now = System.nanoTime();
       last.forEach(node -> events.add(new Event(now, node, new What.Over())));

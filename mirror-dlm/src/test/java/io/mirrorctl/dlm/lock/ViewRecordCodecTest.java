@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.lock;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.ViewRecord.Event;
 import io.mirrorctl.dlm.lock.ViewRecord.Kind;
 import io.mirrorctl.dlm.store.Bytes;

@@ -3,10 +3,10 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Vouch;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreEntry;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -24,7 +24,7 @@ class FencingPolicyTest {
   private static final Duration LONG = Duration.ofMinutes(3);
 
   private final Simulation simulation = new Simulation(15);
-  private final MemoryServers servers = new MemoryServers(simulation);
+  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
 
   /** Nodes that the agents can fence now. */
   private final Set<Integer> fenceable = new HashSet<>();
@@ -66,7 +66,7 @@ class FencingPolicyTest {
   }
 
   private ViewMember inView(int node) {
-    Entry entry = servers.peek(MembershipZnodes.VIEW).orElseThrow();
+    StoreEntry entry = servers.peek(MembershipZnodes.VIEW).orElseThrow();
     try {
       return ViewCodec.decode(MembershipZnodes.VIEW, entry.data()).node(node).orElseThrow();
     } catch (UnreadableRecordException e) {

@@ -172,7 +172,7 @@ class JoinProcedureTest extends MemberSetup {
     member(1).joinNow().node().kill();
     SimulatedMember again = member(1).join(Duration.ofSeconds(3));
     simulation.runUntil(() -> again.joined().isPresent(), LONG);
-    assertThat(again.joined().orElseThrow().status()).isEqualTo(Status.TIMEOUT);
+    assertThat(again.joined().orElseThrow().status()).isEqualTo(MembershipResultCode.TIMEOUT);
     assertThat(again.joined().orElseThrow().text())
         .startsWith("node 1 has not joined in 3000 ms; it waited for: node 1 (incarnation 1)");
     simulation.run(Duration.ofSeconds(30));
@@ -185,7 +185,7 @@ class JoinProcedureTest extends MemberSetup {
     one.hangAt("settle");
     SimulatedMember two = member(2).join(Duration.ofSeconds(3));
     simulation.runUntil(() -> two.joined().isPresent(), LONG);
-    assertThat(two.joined().orElseThrow().status()).isEqualTo(Status.TIMEOUT);
+    assertThat(two.joined().orElseThrow().status()).isEqualTo(MembershipResultCode.TIMEOUT);
     assertThat(two.joined().orElseThrow().text())
         .contains("SETTLE of epoch 2; not completed by [node 1 (incarnation 1)]");
     simulation.run(Duration.ofSeconds(1));

@@ -6,8 +6,8 @@ import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
 import io.mirrorctl.dlm.lock.ForwardingStore;
-import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreException;
@@ -39,7 +39,7 @@ class LeaseRenewerTest {
   @Test
   void whyTheServersRefuseARenewalIsLoggedOnce() {
     var simulation = new Simulation(3);
-    var servers = new MemoryServers(simulation);
+    var servers = new SimulatedZooKeeper(simulation);
     SimulatedNode node = simulation.node("n1");
     boolean[] full = {false};
     StoreConnector connector =

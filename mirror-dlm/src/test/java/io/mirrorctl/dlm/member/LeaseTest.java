@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
@@ -50,7 +50,7 @@ class LeaseTest {
 
   @Test
   void itCountsFromTheMomentTheRenewalWasSentNotAnswered() {
-    Moment sent = lease.now();
+    DualClockTimestamp sent = lease.now();
     pass(Duration.ofSeconds(4));
     lease.renewed(sent);
     assertThat(lease.remaining()).isEqualTo(Duration.ofSeconds(2));

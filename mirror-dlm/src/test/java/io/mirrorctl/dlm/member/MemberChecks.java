@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
-import io.mirrorctl.dlm.member.View.Accusation;
-import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.member.ClusterView.Accusation;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * Checks the invariants of every {@link MemberWorld} run:
+ * Checks the invariants of every {@link MembershipSimulation} run:
  *
  * <ul>
  *   <li>No two processes act as the same incarnation or perform I/O under the same node number.
@@ -45,14 +45,14 @@ import java.util.stream.Stream;
  */
 final class MemberChecks {
   private final Simulation simulation;
-  private final MemoryServers servers;
-  private final List<WorldMember> members;
+  private final SimulatedZooKeeper servers;
+  private final List<MembershipSimulationNode> members;
   private final Map<Incarnation, Long> sessions = new HashMap<>();
-  private final List<View.MemberEvent> news = new ArrayList<>();
-  private final Map<WorldMember, List<View.MemberEvent>> told = new HashMap<>();
+  private final List<ClusterView.MemberEvent> news = new ArrayList<>();
+  private final Map<MembershipSimulationNode, List<ClusterView.MemberEvent>> told = new HashMap<>();
   private final Map<Long, Set<Incarnation>> dead = new HashMap<>();
-  private final Map<WorldMember, Set<String>> passed = new HashMap<>();
-  private View view = View.EMPTY;
+  private final Map<MembershipSimulationNode, Set<String>> passed = new HashMap<>();
+  private ClusterView view = ClusterView.EMPTY;
   private final Set<Incarnation> left = new HashSet<>();
   private final Map<Long, List<Incarnation>> settling = new HashMap<>();
   private final SlownessOracle slowness;
@@ -63,7 +63,8 @@ final class MemberChecks {
   private final Set<Accusation> accusations = new HashSet<>();
   private final Set<Incarnation> losers = new HashSet<>();
 
-  MemberChecks(Simulation simulation, MemoryServers servers, List<WorldMember> members) {
+  MemberChecks(
+      Simulation simulation, SimulatedZooKeeper servers, List<MembershipSimulationNode> members) {
     this.simulation = simulation;
     this.servers = servers;
     this.members = members;
@@ -71,7 +72,7 @@ final class MemberChecks {
     servers.onCommit(this::committed);
   }
 
-  View view() {
+  ClusterView view() {
     return view;
   }
 
@@ -79,7 +80,7 @@ final class MemberChecks {
     Invariant.check(holds, "%s: %s", simulation, what);
   }
 
-  private Optional<WorldMember> process(Incarnation id) {
+  private Optional<MembershipSimulationNode> process(Incarnation id) {
     Long session = sessions.get(id);
     return members.stream()
         .filter(m -> session != null && m.store().isPresent())
@@ -89,7 +90,7 @@ final class MemberChecks {
 
   // Commits
 
-  private void committed(MemoryServers.Done done) {
+  private void committed(SimulatedZooKeeper.Done done) {
     for (StoreOp op : done.ops()) {
       if (op.path().equals(MembershipZnodes.FENCING)) {
         fencingRequired = isFencingRequired();
@@ -125,7 +126,7 @@ final class MemberChecks {
 
   private boolean isFencingRequired() {
     try {
-      Entry entry = servers.peek(MembershipZnodes.FENCING).orElseThrow();
+      StoreEntry entry = servers.peek(MembershipZnodes.FENCING).orElseThrow();
       return FencingRecord.decode(MembershipZnodes.FENCING, entry.data()).required();
     } catch (UnreadableRecordException e) {
       throw new AssertionError(simulation + ": " + e.getMessage(), e);
@@ -147,7 +148,7 @@ final class MemberChecks {
    * member entry. A node that is about to join may commit only the marks stating that another node
    * can no longer write.
    */
-  private void stands(MemoryServers.Done done) {
+  private void stands(SimulatedZooKeeper.Done done) {
     check(
         onlyMarks(done)
             || done.ops().stream()
@@ -158,19 +159,19 @@ final class MemberChecks {
         "a commit that does not depend on its own member entry: " + done.ops());
   }
 
-  private boolean onlyMarks(MemoryServers.Done done) {
+  private boolean onlyMarks(SimulatedZooKeeper.Done done) {
     if (done.ops().size() != 1 || !done.ops().getFirst().path().equals(MembershipZnodes.VIEW)) {
       return false;
     }
-    View next = read(servers.peek(MembershipZnodes.VIEW).orElseThrow());
-    View marked = view;
+    ClusterView next = read(servers.peek(MembershipZnodes.VIEW).orElseThrow());
+    ClusterView marked = view;
     for (Incarnation id : next.ids(ViewMember::vouched)) {
-      marked = Regroup.vouched(marked, id);
+      marked = RegroupRules.fenceConfirmed(marked, id);
     }
     return next.equals(marked);
   }
 
-  private View read(Entry entry) {
+  private ClusterView read(StoreEntry entry) {
     try {
       return ViewCodec.decode(MembershipZnodes.VIEW, entry.data());
     } catch (UnreadableRecordException e) {
@@ -178,7 +179,7 @@ final class MemberChecks {
     }
   }
 
-  private void changed(View next, long session) {
+  private void changed(ClusterView next, long session) {
     if (next.epoch() == view.epoch()) {
       boolean nobodyLeft = next.members().stream().noneMatch(ViewMember::takesPart);
       check(
@@ -230,7 +231,7 @@ final class MemberChecks {
    * Returns whether the only change is that a node reports another node that had already reported
    * it.
    */
-  private boolean isMutual(View next) {
+  private boolean isMutual(ClusterView next) {
     return !view.stable()
         && view.arbitrate()
         && next.accusations().stream()
@@ -239,7 +240,7 @@ final class MemberChecks {
                 report -> view.accusations().contains(new Accusation(report.of(), report.by())));
   }
 
-  private void arbitrated(View next) {
+  private void arbitrated(ClusterView next) {
     accusations.addAll(next.accusations());
     if (next.stable() && next.arbitrate() && next.winner().isPresent()) {
       Incarnation winner = next.winner().get();
@@ -276,7 +277,7 @@ final class MemberChecks {
     vouched.add(node);
   }
 
-  private void isFenced(Incarnation id, View next) {
+  private void isFenced(Incarnation id, ClusterView next) {
     ViewMember before = view.member(id).orElseThrow();
     check(
         !fencingRequired
@@ -288,7 +289,7 @@ final class MemberChecks {
 
   /** Returns whether the incarnation has ended according to its own process. */
   private boolean hasEnded(Incarnation id) {
-    return process(id).filter(WorldMember::hasEnded).isPresent();
+    return process(id).filter(MembershipSimulationNode::hasEnded).isPresent();
   }
 
   private boolean isAway(Incarnation id) {
@@ -300,7 +301,7 @@ final class MemberChecks {
    * Checks that the incarnation's I/O is paused, even if it no longer takes part and regardless of
    * its lease.
    */
-  private void isHeld(Incarnation id, View next) {
+  private void isHeld(Incarnation id, ClusterView next) {
     boolean held =
         switch (next.stage()) {
           case NEW_VIEW, CLEAN_UP_1, CLEAN_UP_2, SETTLE -> true;
@@ -315,7 +316,7 @@ final class MemberChecks {
   }
 
   /** Checks that the member has completed the work of the previous stage. */
-  private void hasPassed(ViewMember member, View next) {
+  private void hasPassed(ViewMember member, ClusterView next) {
     process(member.id())
         .ifPresent(process -> {
           Set<String> did = passed.getOrDefault(process, Set.of());
@@ -338,10 +339,11 @@ final class MemberChecks {
         });
   }
 
-  private static List<View.MemberEvent> ownNews(ViewMember member, View next) {
+  private static List<ClusterView.MemberEvent> ownNews(ViewMember member, ClusterView next) {
     boolean joined =
         next.news().stream()
-            .anyMatch(n -> n.kind() == View.MemberEvent.Kind.UP && n.id().equals(member.id()));
+            .anyMatch(
+                n -> n.kind() == ClusterView.MemberEvent.Kind.UP && n.id().equals(member.id()));
     return next.news().stream()
         .dropWhile(item -> joined && !item.id().equals(member.id()))
         .toList();
@@ -358,7 +360,7 @@ final class MemberChecks {
                     .formatted(id, where, process.membership().lease().remaining())));
   }
 
-  void viewChanged(WorldMember who, Set<Long> incarnations) {
+  void viewChanged(MembershipSimulationNode who, Set<Long> incarnations) {
     for (Incarnation id : List.copyOf(sessions.keySet())) {
       if (id.number() < who.membership().standing().nextIncarnation()
           && !incarnations.contains(id.number())) {
@@ -367,21 +369,21 @@ final class MemberChecks {
     }
   }
 
-  void told(WorldMember who, View.MemberEvent item) {
-    if (item.kind() != View.MemberEvent.Kind.UP) {
+  void told(MembershipSimulationNode who, ClusterView.MemberEvent item) {
+    if (item.kind() != ClusterView.MemberEvent.Kind.UP) {
       leaseIsOver(item.id(), who.toString());
     }
     told.computeIfAbsent(who, _ -> new ArrayList<>()).add(item);
   }
 
-  void cleanedUp(WorldMember who, int phase, Set<Incarnation> gone, long epoch) {
+  void cleanedUp(MembershipSimulationNode who, int phase, Set<Incarnation> gone, long epoch) {
     gone.forEach(id -> leaseIsOver(id, who.toString()));
     Set<Incarnation> before = dead.putIfAbsent(epoch, gone);
     check(before == null || before.equals(gone), "other dead in epoch " + epoch + " for " + who);
     passed.computeIfAbsent(who, _ -> new HashSet<>()).add("clean-up " + phase + " of " + epoch);
   }
 
-  void settled(WorldMember who, ClusterInfo cluster) {
+  void settled(MembershipSimulationNode who, ClusterInfo cluster) {
     passed.computeIfAbsent(who, _ -> new HashSet<>()).add("settle of " + cluster.epoch());
     List<Incarnation> before = settling.putIfAbsent(cluster.epoch(), cluster.active());
     check(
@@ -389,8 +391,8 @@ final class MemberChecks {
         "%s settles by %s, others by %s".formatted(who, cluster, before));
   }
 
-  void resumed(WorldMember who) {
-    for (WorldMember other : members) {
+  void resumed(MembershipSimulationNode who) {
+    for (MembershipSimulationNode other : members) {
       check(
           other.equals(who) || other.number() != who.number() || !other.mayWrite(),
           "%s and %s may write".formatted(who, other));
@@ -406,13 +408,13 @@ final class MemberChecks {
    * Returns the incarnations in the view that a member uses. Some members may already have seen
    * that others have left.
    */
-  private Set<Long> viewOf(WorldMember who) {
+  private Set<Long> viewOf(MembershipSimulationNode who) {
     Set<Long> incarnations = new TreeSet<>(who.membership().standing().view());
     left.forEach(id -> incarnations.remove(id.number()));
     return incarnations;
   }
 
-  void halted(WorldMember who, HaltCode code, String text) {
+  void halted(MembershipSimulationNode who, HaltCode code, String text) {
     check(code != HaltCode.BUG && code != HaltCode.UNREADABLE, who + " " + code + ": " + text);
     check(code != HaltCode.CALLBACK_FAILED, who + " " + code + ": " + text);
     check(!who.membership().lease().isValid(), who + " halts with a lease");
@@ -423,10 +425,10 @@ final class MemberChecks {
     boolean settling = view.stage() == Stage.SETTLE || view.reached() == Stage.SETTLE;
     return (settling && !view.stable())
         || members.stream()
-            .filter(WorldMember::isUp)
+            .filter(MembershipSimulationNode::isUp)
             .filter(
                 m -> view.member(m.id().orElseThrow()).filter(ViewMember::takesPart).isPresent())
-            .allMatch(WorldMember::ioRuns);
+            .allMatch(MembershipSimulationNode::ioRuns);
   }
 
   // Final checks
@@ -435,7 +437,7 @@ final class MemberChecks {
     members.forEach(m -> check(m.atRest(), m + " waits for an answer; view: " + view));
     check(view.stable(), "the regroup does not end: " + view);
     Set<Integer> up = new TreeSet<>();
-    for (WorldMember member : members) {
+    for (MembershipSimulationNode member : members) {
       if (member.isUp()) {
         check(up.add(member.number()), "two processes are up as node " + member.number());
         check(member.ioRuns(), "I/O of " + member + " is held");
@@ -452,7 +454,7 @@ final class MemberChecks {
     told.forEach(this::sameOrder);
   }
 
-  private void sameOrder(WorldMember who, List<View.MemberEvent> heard) {
+  private void sameOrder(MembershipSimulationNode who, List<ClusterView.MemberEvent> heard) {
     int start = news.indexOf(heard.getFirst());
     check(
         start >= 0

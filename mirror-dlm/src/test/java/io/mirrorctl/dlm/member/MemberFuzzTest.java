@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;

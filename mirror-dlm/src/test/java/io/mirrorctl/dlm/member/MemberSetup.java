@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import java.time.Duration;
 import java.util.List;
@@ -16,7 +16,7 @@ abstract class MemberSetup {
       _ -> CompletableFuture.completedFuture(new FenceAgent.Answer.NotYet("never"));
 
   final Simulation simulation = new Simulation(7);
-  final MemoryServers servers = new MemoryServers(simulation);
+  final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
 
   SimulatedMember member(int number) {
     return member(MemberSettings.of(number));

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -38,7 +38,7 @@ class MembershipDocumentsTest {
 
   @Test
   void theExampleOfAViewMeansWhatItSays() throws Exception {
-    View view = ViewCodec.decode("v", example("view"));
+    ClusterView view = ViewCodec.decode("v", example("view"));
     assertThat(view.epoch()).isEqualTo(12);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_1);
     assertThat(view.nextIncarnation()).isEqualTo(10);
@@ -82,7 +82,7 @@ class MembershipDocumentsTest {
 
   @Test
   void exitCodesAreThoseOfTheCommands() {
-    assertThat(Status.values()).allMatch(s -> s.exitCode() >= 0 && s.exitCode() <= 4);
+    assertThat(MembershipResultCode.values()).allMatch(s -> s.exitCode() >= 0 && s.exitCode() <= 4);
     assertThat(HaltCode.values()).allMatch(h -> h.exitCode() > 0 && h.exitCode() <= 4);
   }
 }

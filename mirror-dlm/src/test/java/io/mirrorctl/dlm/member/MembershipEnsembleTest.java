@@ -4,9 +4,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.member.Membership.Vouch;
-import io.mirrorctl.dlm.store.Change;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.WatchDepth;
 import io.mirrorctl.dlm.zookeeper.ChildJvm;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperEnsemble;
@@ -33,7 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class MembershipEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   /** Gives a session timeout of 8 s, so that no session expires if the machine stalls for 5 s. */
   private static final Heartbeat FAST = new Heartbeat(400, 4, 5);
@@ -269,7 +269,7 @@ class MembershipEnsembleTest {
                     MembershipZnodes.lease(id),
                     WatchDepth.ENTRY,
                     change -> {
-                      if (change.kind() == Change.Kind.DELETED) {
+                      if (change.kind() == StoreChangeEvent.Kind.DELETED) {
                         gone.set(System.currentTimeMillis());
                       }
                     }));

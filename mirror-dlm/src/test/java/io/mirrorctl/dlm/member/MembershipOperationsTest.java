@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Vouch;
 import io.mirrorctl.dlm.member.Membership.Wait;
-import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -20,7 +20,7 @@ class MembershipOperationsTest {
   private static final Duration LONG = Duration.ofMinutes(3);
 
   private final Simulation simulation = new Simulation(11);
-  private final MemoryServers servers = new MemoryServers(simulation);
+  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
 
   private SimulatedMember member(int number) {
     return member(number, UnaryOperator.identity());
@@ -192,7 +192,7 @@ class MembershipOperationsTest {
     two.node().kill();
     run(1);
     ServiceResult result = one.answer(one.membership().forceRegroup("test"));
-    assertThat(result.status()).isEqualTo(Status.TRANSIENT);
+    assertThat(result.status()).isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(result.text()).contains("node 2 (incarnation 2) is unreachable");
     assertThat(one.ioRuns()).isTrue();
   }
@@ -230,13 +230,13 @@ class MembershipOperationsTest {
     one.node().cut();
     run(6);
     assertThat(one.answer(one.membership().eject(2, Vouch.NO, "test")).status())
-        .isEqualTo(Status.TRANSIENT);
+        .isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(one.answer(one.membership().forceRegroup("test")).status())
-        .isEqualTo(Status.TRANSIENT);
+        .isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(one.answer(one.membership().nodeUnreachable(2)).status())
-        .isEqualTo(Status.TRANSIENT);
+        .isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.NO)).status())
-        .isEqualTo(Status.TRANSIENT);
+        .isEqualTo(MembershipResultCode.TRANSIENT);
     assertThat(diagnostics(one).text()).contains("the ZooKeeper servers are not responding");
   }
 
@@ -255,7 +255,8 @@ class MembershipOperationsTest {
     two.answer(two.membership().leave());
     run(1);
     assertThat(info(one).active()).hasSize(2);
-    assertThat(one.answer(one.membership().forceRegroup("test")).status()).isEqualTo(Status.DONE);
+    assertThat(one.answer(one.membership().forceRegroup("test")).status())
+        .isEqualTo(MembershipResultCode.DONE);
     assertThat(info(one).active()).containsExactly(one.id());
   }
 
@@ -267,7 +268,8 @@ class MembershipOperationsTest {
     two.misses(MembershipZnodes.VIEW);
     one.answer(one.membership().setQuorumOwner(2, Wait.NO));
     assertThat(info(two).quorumOwner()).isEmpty();
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status()).isEqualTo(Status.DONE);
+    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+        .isEqualTo(MembershipResultCode.DONE);
   }
 
   // Arbitration
@@ -462,8 +464,8 @@ class MembershipOperationsTest {
     var waiting = one.membership().arbitrationWinner(Wait.FOR_REGROUP);
     run(1);
     assertThat(waiting).isNotDone();
-    assertThat(one.answer(waiting).status()).isEqualTo(Status.DONE);
-    assertThat(one.answer(forced).status()).isEqualTo(Status.DONE);
+    assertThat(one.answer(waiting).status()).isEqualTo(MembershipResultCode.DONE);
+    assertThat(one.answer(forced).status()).isEqualTo(MembershipResultCode.DONE);
   }
 
   @Test
@@ -488,25 +490,27 @@ class MembershipOperationsTest {
     SimulatedMember two = member(2).joinNow();
     run(1);
     assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
-        .isEqualTo(Status.DONE);
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status()).isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
+    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+        .isEqualTo(MembershipResultCode.DONE);
     assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.NO)).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
     assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
-        .isEqualTo(Status.OTHERWISE);
+        .isEqualTo(MembershipResultCode.OTHERWISE);
     assertThat(one.answer(one.membership().setQuorumOwner(2, Wait.NO)).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(info(one).quorumOwner()).contains(two.id());
     assertThat(one.answer(one.membership().giveUpQuorum(Wait.NO)))
         .isInstanceOfSatisfying(
             QuorumResult.Otherwise.class,
             refused -> assertThat(refused.chosen()).contains(two.id()));
-    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status()).isEqualTo(Status.DONE);
+    assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status())
+        .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(info(one).quorumOwner()).isEmpty();
     assertThat(one.answer(one.membership().setQuorumOwner(9, Wait.NO)).status())
-        .isEqualTo(Status.NOT_MEMBER);
+        .isEqualTo(MembershipResultCode.NOT_MEMBER);
   }
 
   @Test
@@ -519,14 +523,14 @@ class MembershipOperationsTest {
     var forced = one.membership().forceRegroup("test");
     simulation.run(Duration.ofMillis(2));
     assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
-        .isEqualTo(Status.OTHERWISE);
+        .isEqualTo(MembershipResultCode.OTHERWISE);
     assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.FOR_REGROUP)))
         .isInstanceOfSatisfying(
             QuorumResult.Otherwise.class,
             refused -> assertThat(refused.chosen()).contains(one.id()));
-    assertThat(one.answer(forced).status()).isEqualTo(Status.DONE);
+    assertThat(one.answer(forced).status()).isEqualTo(MembershipResultCode.DONE);
     assertThat(one.answer(one.membership().giveUpQuorum(Wait.FOR_REGROUP)).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
   }
 
   @Test
@@ -541,7 +545,7 @@ class MembershipOperationsTest {
     run(1);
     assertThat(info(three).quorumOwner()).isEmpty();
     assertThat(two.answer(two.membership().setQuorumOwner(2, Wait.NO)).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
   }
 
   // Lockspaces
@@ -587,7 +591,7 @@ class MembershipOperationsTest {
     all.forEach(each -> each.heard().clear());
     long before = servers.counts().commits();
     assertThat(all.getFirst().answer(all.getFirst().membership().forceRegroup("test")).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
     run(1);
     assertThat(all)
         .allSatisfy(each ->

@@ -6,9 +6,9 @@ import java.util.function.BiFunction;
 import org.slf4j.LoggerFactory;
 
 /**
- * Runs a {@link MemberWorld} with the classes of its own class loader, and returns the violations.
- * In the {@link #APART} profile nodes lose contact with each other; the {@link #OUTAGE} profile
- * runs an {@link OutageWorld}.
+ * Runs a {@link MembershipSimulation} with the classes of its own class loader, and returns the
+ * violations. In the {@link #APART} profile nodes lose contact with each other; the {@link #OUTAGE}
+ * profile runs an {@link OutageSimulation}.
  */
 public final class MembershipRun implements BiFunction<String, Long, String> {
   /** The profile in which nodes lose contact with each other. */
@@ -22,9 +22,9 @@ public final class MembershipRun implements BiFunction<String, Long, String> {
     ((Logger) LoggerFactory.getLogger("io.mirrorctl.dlm.member")).setLevel(Level.OFF);
     try {
       if (profile.equals(OUTAGE)) {
-        new OutageWorld(seed).run();
+        new OutageSimulation(seed).run();
       } else {
-        new MemberWorld(seed, profile.equals(APART)).run();
+        new MembershipSimulation(seed, profile.equals(APART)).run();
       }
       return null;
     } catch (AssertionError | IllegalStateException e) {

@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.slf4j.LoggerFactory;
 
 /**
- * Runs {@link MemberWorld} simulations. The failure message contains the seed, and {@code
+ * Runs {@link MembershipSimulation} simulations. The failure message contains the seed, and {@code
  * -Dmembership.seed=NUMBER} replays it.
  */
 class MembershipSimulationTest {
@@ -36,33 +36,37 @@ class MembershipSimulationTest {
   void inEveryRunTheMembershipKeepsItsPromises() {
     Long one = Long.getLong("membership.seed");
     if (one != null) {
-      new MemberWorld(one).run();
+      new MembershipSimulation(one).run();
     } else {
-      Seeds.of(400).forEach(seed -> new MemberWorld(seed).run());
+      Seeds.of(400).forEach(seed -> new MembershipSimulation(seed).run());
     }
   }
 
   @Test
   void alsoWhereNodesLoseEachOther() {
-    Seeds.of(100).forEach(seed -> new MemberWorld(seed, true).run());
+    Seeds.of(100).forEach(seed -> new MembershipSimulation(seed, true).run());
   }
 
   @Test
   void nobodyWhoLivesIsFencedAfterAnOutageAndWhoDiedIs() {
-    Seeds.of(150).forEach(seed -> new OutageWorld(seed).run());
+    Seeds.of(150).forEach(seed -> new OutageSimulation(seed).run());
   }
 
   @ParameterizedTest
   @ValueSource(longs = 1_020_786)
   void alsoWhereOneWasBroken(long seed) {
-    new MemberWorld(seed).run();
+    new MembershipSimulation(seed).run();
   }
 
   @Test
   @Tag("nightly")
   void inManyMoreRunsToo() {
-    LongStream.range(1_000_000, 1_100_000).parallel().forEach(seed -> new MemberWorld(seed).run());
-    LongStream.range(0, 20_000).parallel().forEach(seed -> new MemberWorld(seed, true).run());
-    LongStream.range(0, 20_000).parallel().forEach(seed -> new OutageWorld(seed).run());
+    LongStream.range(1_000_000, 1_100_000)
+        .parallel()
+        .forEach(seed -> new MembershipSimulation(seed).run());
+    LongStream.range(0, 20_000)
+        .parallel()
+        .forEach(seed -> new MembershipSimulation(seed, true).run());
+    LongStream.range(0, 20_000).parallel().forEach(seed -> new OutageSimulation(seed).run());
   }
 }

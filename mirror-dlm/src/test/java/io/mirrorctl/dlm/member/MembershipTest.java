@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Vouch;
-import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import java.time.Duration;
 import java.util.ArrayList;
 import org.junit.jupiter.api.Test;
@@ -126,9 +126,9 @@ class MembershipTest extends MemberSetup {
     two.answer(two.membership().leave());
     SimulatedMember again = member(2).joinNow();
     assertThat(one.answer(one.membership().eject(earlier, Vouch.NO, "late")).status())
-        .isEqualTo(Status.NOT_MEMBER);
+        .isEqualTo(MembershipResultCode.NOT_MEMBER);
     assertThat(one.answer(one.membership().eject(again.id(), Vouch.NO, "now")).status())
-        .isEqualTo(Status.DONE);
+        .isEqualTo(MembershipResultCode.DONE);
     assertThat(simulation.runUntil(() -> again.halted().isPresent(), LONG)).isTrue();
     assertThat(again.halted()).contains(HaltCode.EJECTED);
   }
@@ -167,12 +167,12 @@ class MembershipTest extends MemberSetup {
   void ejectingOneselfOrAStrangerIsRefused() {
     SimulatedMember one = member(1).joinNow();
     assertThat(one.answer(one.membership().eject(1, Vouch.NO, "test")).status())
-        .isEqualTo(Status.REFUSED);
+        .isEqualTo(MembershipResultCode.REFUSED);
     assertThat(one.answer(one.membership().eject(2, Vouch.NO, "test")).status())
-        .isEqualTo(Status.NOT_MEMBER);
+        .isEqualTo(MembershipResultCode.NOT_MEMBER);
     SimulatedMember stranger = member(3);
     assertThat(stranger.answer(stranger.membership().eject(1, Vouch.NO, "test")).status())
-        .isEqualTo(Status.NOT_MEMBER);
+        .isEqualTo(MembershipResultCode.NOT_MEMBER);
   }
 
   @Test
@@ -374,7 +374,7 @@ class MembershipTest extends MemberSetup {
   @Test
   void anOverturnedStandingHaltsTheNode() {
     SimulatedMember one = member(1).joinNow();
-    one.membership().standing().overturned("test");
+    one.membership().standing().membershipRevoked("test");
     simulation.run(LONG);
     assertThat(one.halted()).contains(HaltCode.OVERTURNED);
   }

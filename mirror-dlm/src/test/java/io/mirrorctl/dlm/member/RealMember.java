@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Store;
@@ -78,7 +78,7 @@ final class RealMember implements MembershipListener, AutoCloseable {
   }
 
   static <T> T answer(CompletableFuture<T> future) {
-    return future.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    return future.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
   private CompletionStage<Void> tell(String what) {

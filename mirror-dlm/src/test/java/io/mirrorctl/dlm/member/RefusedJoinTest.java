@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Store;
@@ -25,7 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests joins that real servers reject or cannot respond to. */
 class RefusedJoinTest {
   private static final Duration LONG = Duration.ofMinutes(10);
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final Duration TRY = Duration.ofSeconds(1);
 
   @TempDir Path directory;

@@ -1,13 +1,13 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.dlm.lock.ForwardingStore;
-import io.mirrorctl.dlm.simulation.MemoryServers;
-import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.Store;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -25,7 +25,7 @@ final class SimulatedMember implements MembershipListener {
   private final SimulatedNode node;
   private final Membership membership;
   private final List<String> heard = new ArrayList<>();
-  private final List<MemoryStore> stores = new ArrayList<>();
+  private final List<SimulatedStoreClient> stores = new ArrayList<>();
   private final List<Duration> requested = new ArrayList<>();
   private Optional<JoinResult> joined = Optional.empty();
   private Optional<HaltCode> halted = Optional.empty();
@@ -38,7 +38,7 @@ final class SimulatedMember implements MembershipListener {
 
   SimulatedMember(
       Simulation simulation,
-      MemoryServers servers,
+      SimulatedZooKeeper servers,
       MemberSettings settings,
       UnaryOperator<MemberPorts> with) {
     this.simulation = simulation;
@@ -49,16 +49,16 @@ final class SimulatedMember implements MembershipListener {
             settings, with.apply(MemberPorts.of(node.loop(), node.env(), connector, this)));
   }
 
-  private CompletionStage<Store> connect(MemoryServers servers, Duration timeout) {
+  private CompletionStage<Store> connect(SimulatedZooKeeper servers, Duration timeout) {
     requested.add(timeout);
     return servers
         .begin(node, timeout)
         .thenApply(store -> {
-          stores.add((MemoryStore) store);
+          stores.add((SimulatedStoreClient) store);
           return new ForwardingStore(store) {
             @Override
-            public CompletableFuture<Watch> watch(
-                String path, WatchDepth depth, Consumer<Change> onChange) {
+            public CompletableFuture<StoreWatch> watch(
+                String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
               return super.watch(
                   path,
                   depth,
@@ -85,7 +85,7 @@ final class SimulatedMember implements MembershipListener {
     return membership;
   }
 
-  MemoryStore store() {
+  SimulatedStoreClient store() {
     return stores.getLast();
   }
 

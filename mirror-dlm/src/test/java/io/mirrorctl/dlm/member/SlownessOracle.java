@@ -60,7 +60,7 @@ final class SlownessOracle {
   }
 
   /** Records progress for each member that has passed a new stage. */
-  void changed(View before, View next) {
+  void changed(ClusterView before, ClusterView next) {
     for (ViewMember member : next.members()) {
       Incarnation id = member.id();
       boolean owes = !next.stable() && member.takesPart() && !member.hasPassed(next.stage());

@@ -14,10 +14,14 @@ public final class AlternativeExchanges {
   /** Returns a channel with one ack lock for all receivers, as in md-cluster. */
   public static BroadcastChannel sharedAck(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
-    var locks = new LockspaceLocks(lockspace);
+    var locks = new LockspaceChannelLocks(lockspace);
     var channel =
         new BroadcastChannel(
-            locks, loop, limit, listener, state -> new SharedAckExchange(state, Modes.CURED));
+            locks,
+            loop,
+            limit,
+            listener,
+            state -> new SharedAckExchange(state, MessageLockModePair.CURED));
     locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
   }

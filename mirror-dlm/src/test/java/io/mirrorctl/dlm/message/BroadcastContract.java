@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 
 /** The contract of a broadcast channel when no fault occurs other than a refusal. */
 abstract class BroadcastContract {
-  private static final Delivered DELIVERED = new Delivered(MemberReport.NONE);
+  private static final Delivered DELIVERED = new Delivered(MemberFailureReport.NONE);
 
   private final ChannelTestCluster world = world(Long.getLong("message.seed", 1));
 
@@ -174,12 +174,12 @@ abstract class BroadcastContract {
   @Test
   void whatIsLostIsCollectedFromAllAnswers() {
     var sender = world.joined();
-    world.joined().answers = _ -> new Answer.Lost(new MemberReport(Bits256.of(2), true));
-    world.joined().answers = _ -> new Answer.Lost(new MemberReport(Bits256.of(2, 7), false));
+    world.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2), true));
+    world.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2, 7), false));
     world.joined();
 
     assertThat(world.done(sender.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
-        .isEqualTo(new Delivered(new MemberReport(Bits256.of(2, 7), true)));
+        .isEqualTo(new Delivered(new MemberFailureReport(Bits256.of(2, 7), true)));
     assertThat(world.done(sender.send(new Resume(8)))).isInstanceOf(Delivered.class);
   }
 

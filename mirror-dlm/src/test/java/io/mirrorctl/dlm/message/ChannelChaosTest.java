@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
 import io.mirrorctl.dlm.message.ClusterMessage.Proposal;
@@ -29,7 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class ChannelChaosTest {
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final int NODES = 4;
   private static final int LATEST_COMMIT = 12;
 

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.message.ClusterMessage.Abort;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Proposal;
@@ -39,8 +39,8 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Delivery DELIVERED = new Delivery.Delivered(MemberFailureReport.NONE);
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final int AT_ONCE = 12;
 
   /**

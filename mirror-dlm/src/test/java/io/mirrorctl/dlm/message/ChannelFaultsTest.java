@@ -283,6 +283,6 @@ class ChannelFaultsTest {
   }
 
   private static MessageExchange original(ChannelState state) {
-    return new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX));
+    return new SharedAckExchange(state, new MessageLockModePair(LockMode.CR, LockMode.EX));
   }
 }

@@ -6,7 +6,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
-import io.mirrorctl.dlm.simulation.MemoryStore.Fate;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.Fate;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -174,6 +174,6 @@ class ChannelOnStoreTest {
   }
 
   private static MessageExchange original(ChannelState state) {
-    return new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX));
+    return new SharedAckExchange(state, new MessageLockModePair(LockMode.CR, LockMode.EX));
   }
 }

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.message;
 
-import io.mirrorctl.dlm.lock.RecordPeek;
+import io.mirrorctl.dlm.lock.LockRecordInspector;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
@@ -74,7 +74,7 @@ final class CommitLog {
         if (!(op instanceof StoreOp.Check) && op.path().contains(LOCKS)) {
           Bytes data = data(op);
           now.put(op.path().substring(op.path().lastIndexOf('/') + 1), data);
-          written = Math.max(written, RecordPeek.generation(data));
+          written = Math.max(written, LockRecordInspector.generation(data));
         }
       }
       if (commit.isUpTo(after)) {
@@ -106,7 +106,8 @@ final class CommitLog {
    * its idle mode.
    */
   private static String mode(Map<String, Bytes> now, String resource, int slot) {
-    String mode = now.containsKey(resource) ? RecordPeek.mode(now.get(resource), slot) : "-";
+    String mode =
+        now.containsKey(resource) ? LockRecordInspector.mode(now.get(resource), slot) : "-";
     return switch (mode) {
       case "-" -> "NL";
       case "->EX" -> "NL->EX";

@@ -2,13 +2,13 @@ package io.mirrorctl.dlm.message;
 
 import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.lock.ForwardingStore;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Watch;
+import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.List;
 import java.util.Optional;
@@ -126,7 +126,7 @@ final class FaultyStore extends ForwardingStore {
   }
 
   @Override
-  public CompletableFuture<Optional<Entry>> read(String path) {
+  public CompletableFuture<Optional<StoreEntry>> read(String path) {
     return dead ? new CompletableFuture<>() : unlessDead(store.read(path));
   }
 
@@ -136,7 +136,8 @@ final class FaultyStore extends ForwardingStore {
   }
 
   @Override
-  public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
+  public CompletableFuture<StoreWatch> watch(
+      String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange) {
     return dead
         ? new CompletableFuture<>()
         : unlessDead(

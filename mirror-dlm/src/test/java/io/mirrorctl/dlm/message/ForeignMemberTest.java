@@ -47,7 +47,7 @@ class ForeignMemberTest {
   /** R14: when a fact is rejected, its sender keeps waiting. */
   @Test
   void aMemberThatRejectsAFactIsReportedAndTheSenderWaitsForItsRemoval() {
-    answer(new AckNote(1, new Answer.Refused("cannot grow")).encode());
+    answer(new SequencedAcknowledgement(1, new Answer.Refused("cannot grow")).encode());
     var sent = sender.channel.send(new ChangeCapacity(9)).outcome();
     world.simulation.run(Duration.ofSeconds(5));
     assertThat(sent).isNotDone();
@@ -55,12 +55,12 @@ class ForeignMemberTest {
 
     world.locks.purge(7);
 
-    assertThat(world.done(sent)).isEqualTo(new Delivery.Delivered(MemberReport.NONE));
+    assertThat(world.done(sent)).isEqualTo(new Delivery.Delivered(MemberFailureReport.NONE));
   }
 
   @Test
   void aResponseToAnotherMessageIsIgnored() {
-    answer(new AckNote(0, new Answer.Accepted()).encode());
+    answer(new SequencedAcknowledgement(0, new Answer.Accepted()).encode());
     var sent = sender.channel.send(new ChangeCapacity(9)).outcome();
 
     world.simulation.run(Duration.ofSeconds(5));
@@ -102,9 +102,10 @@ class ForeignMemberTest {
 
   private Answer sendRaw(byte[] message) {
     Bytes note = world.done(raw(message));
-    assertThat(AckNote.isReplyTo(message[MessageCodec.AT_SEQUENCE], note)).isTrue();
+    assertThat(SequencedAcknowledgement.isReplyTo(message[MessageCodec.AT_SEQUENCE], note))
+        .isTrue();
     world.done(foreign.run(List.of(ResourceRequest.of(sender.channel.ownAck(), LockMode.NL))));
-    return AckNote.answer(note);
+    return SequencedAcknowledgement.answer(note);
   }
 
   private CompletableFuture<Bytes> raw(byte[] message) {

@@ -17,9 +17,9 @@ import java.util.function.Consumer;
  */
 final class SharedAckExchange implements MessageExchange {
   private final ChannelState state;
-  private final Modes modes;
+  private final MessageLockModePair modes;
 
-  SharedAckExchange(ChannelState state, Modes modes) {
+  SharedAckExchange(ChannelState state, MessageLockModePair modes) {
     this.state = state;
     this.modes = modes;
   }
@@ -53,7 +53,10 @@ final class SharedAckExchange implements MessageExchange {
 
   private static Map<Integer, Answer> answers(RunOutcome ran) {
     var answers = new HashMap<Integer, Answer>();
-    ran.grants().getLast().notes().forEach((slot, note) -> answers.put(slot, AckNote.answer(note)));
+    ran.grants()
+        .getLast()
+        .notes()
+        .forEach((slot, note) -> answers.put(slot, SequencedAcknowledgement.answer(note)));
     return answers;
   }
 

@@ -5,7 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 class SharedAckExchangeTest extends BroadcastContract {
   @Override
   ChannelTestCluster world(long seed) {
-    return new InMemoryChannelTestCluster(seed, state -> new SharedAckExchange(state, Modes.CURED));
+    return new InMemoryChannelTestCluster(
+        seed, state -> new SharedAckExchange(state, MessageLockModePair.CURED));
   }
 
   @Override

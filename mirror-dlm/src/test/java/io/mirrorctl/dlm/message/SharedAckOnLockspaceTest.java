@@ -5,7 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 class SharedAckOnLockspaceTest extends BroadcastContract {
   @Override
   ChannelTestCluster world(long seed) {
-    return new StoreChannelTestCluster(seed, state -> new SharedAckExchange(state, Modes.CURED));
+    return new StoreChannelTestCluster(
+        seed, state -> new SharedAckExchange(state, MessageLockModePair.CURED));
   }
 
   @Override

@@ -50,7 +50,10 @@ class StateSearchTest {
   void theDeadlockOfTheFirstVersionIsFound() {
     var original =
         new Rules(
-            state -> new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX)), true, true);
+            state ->
+                new SharedAckExchange(state, new MessageLockModePair(LockMode.CR, LockMode.EX)),
+            true,
+            true);
     assertThatThrownBy(() -> states(original, ALL)).hasStackTraceContaining("deadlock");
   }
 

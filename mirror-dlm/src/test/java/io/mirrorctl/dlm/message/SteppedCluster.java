@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.schedule.Threads;
+import io.mirrorctl.core.schedule.DeterministicScheduler;
 import io.mirrorctl.dlm.lock.LockRecords;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncStart;
@@ -54,7 +54,7 @@ final class SteppedCluster {
   private final Rules rules;
   private final Set<Event> events;
   private final LockRecords records = new LockRecords();
-  private final Threads threads = new Threads();
+  private final DeterministicScheduler threads = new DeterministicScheduler();
   private final List<SteppedNode> nodes = new ArrayList<>();
   private final Map<Integer, ClusterMessage> order = new HashMap<>();
   private final List<Boolean> written = new ArrayList<>(List.of(false, false, false));

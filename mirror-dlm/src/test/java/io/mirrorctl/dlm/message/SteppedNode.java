@@ -4,8 +4,8 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.PeerResyncWindows;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.core.schedule.Threads;
-import io.mirrorctl.dlm.cluster.Inboxes;
+import io.mirrorctl.core.schedule.DeterministicScheduler;
+import io.mirrorctl.dlm.cluster.ArrayMessageHandlers;
 import io.mirrorctl.dlm.lock.LockRecords;
 import java.lang.reflect.Proxy;
 import java.time.Duration;
@@ -30,7 +30,7 @@ final class SteppedNode implements ChannelListener, Loop {
   final PeerResyncWindows windows = new PeerResyncWindows();
   final Set<Integer> members = new TreeSet<>();
   final List<Envelope> applied = new ArrayList<>();
-  final Inboxes inbox;
+  final ArrayMessageHandlers inbox;
   private final Queue<Runnable> tasks = new ArrayDeque<>();
 
   boolean dead;
@@ -47,13 +47,13 @@ final class SteppedNode implements ChannelListener, Loop {
   SteppedNode(
       int slot,
       LockRecords records,
-      Threads threads,
+      DeterministicScheduler threads,
       Function<ChannelState, MessageExchange> exchange) {
     this.slot = slot;
     locks = new SteppedLocks(records, slot, members);
     channel = new BroadcastChannel(locks, this, Duration.ofSeconds(1), this, exchange);
     locks.listen(channel);
-    inbox = new Inboxes(array(), threads);
+    inbox = new ArrayMessageHandlers(array(), threads);
   }
 
   /** Messages about windows need only one of the operations that an array offers. */

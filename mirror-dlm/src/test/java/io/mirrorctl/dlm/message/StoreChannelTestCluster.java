@@ -1,15 +1,15 @@
 package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.JoinOutcome;
+import io.mirrorctl.dlm.lock.LockRecordInspector;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
-import io.mirrorctl.dlm.lock.RecordPeek;
 import io.mirrorctl.dlm.lock.Standing;
-import io.mirrorctl.dlm.simulation.MemoryServers;
-import io.mirrorctl.dlm.simulation.MemoryStore;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -26,7 +26,7 @@ import java.util.function.Function;
 final class StoreChannelTestCluster extends ChannelTestCluster {
   private static final LockspaceSettings SETTINGS = new LockspaceSettings(32, Map.of());
 
-  final MemoryServers servers = new MemoryServers(simulation);
+  final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
   final Map<Integer, Member> members = new HashMap<>();
   private final Set<Long> view = new HashSet<>();
   private final Function<ChannelState, MessageExchange> exchange;
@@ -52,8 +52,8 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
   String mode(int slot, String resource) {
     return servers
         .peek("/lockspaces/array/locks/" + resource)
-        .map(Entry::data)
-        .map(stored -> RecordPeek.mode(stored, slot))
+        .map(StoreEntry::data)
+        .map(stored -> LockRecordInspector.mode(stored, slot))
         .orElse("-");
   }
 
@@ -97,7 +97,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
   /** A node that is a member of the cluster and of the lockspace. */
   final class Member implements Standing, LockspaceListener {
     final Node node;
-    final MemoryStore store;
+    final SimulatedStoreClient store;
     final long incarnation = nextIncarnation++;
     private final List<LockspaceListener> others = new ArrayList<>();
     Lockspace lockspace;
@@ -130,7 +130,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
       if (lockspace.slot() != node.slot) {
         throw new AssertionError("n%d got slot %d".formatted(node.slot, lockspace.slot()));
       }
-      var locks = new LockspaceLocks(lockspace);
+      var locks = new LockspaceChannelLocks(lockspace);
       var channel = new BroadcastChannel(locks, node.process.loop(), TIMEOUT, node, exchange);
       locks.open(channel.ownAck(), channel::onAckRequested);
       others.add(channel);
@@ -171,7 +171,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
     }
 
     @Override
-    public void overturned(String found) {}
+    public void membershipRevoked(String found) {}
 
     @Override
     public void prep(long generation) {

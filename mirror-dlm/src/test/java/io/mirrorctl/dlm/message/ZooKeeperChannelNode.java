@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -64,7 +64,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
   private final List<Throwable> bugs = new CopyOnWriteArrayList<>();
   private volatile ZooKeeperStore session;
   private volatile FaultyStore store;
-  private volatile ChannelBinding binding;
+  private volatile BroadcastChannelWiring binding;
   private volatile Lockspace lockspace;
   private volatile boolean dead;
   private volatile boolean lapsed;
@@ -118,7 +118,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
   }
 
   static <T> T wait(CompletableFuture<T> future) {
-    return future.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    return future.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
   /**
@@ -147,7 +147,7 @@ final class ZooKeeperChannelNode implements MembershipListener, LockspaceListene
     var node =
         new Lockspace.Node(
             membership.store(), loop, StallTolerantClock.env(), membership.standing());
-    binding = new ChannelBinding(membership, node, this, this::receive);
+    binding = new BroadcastChannelWiring(membership, node, this, this::receive);
     lockspace =
         switch (wait(binding.join("array", SETTINGS, limit))) {
           case JoinOutcome.Joined(var joined) -> joined;

@@ -57,7 +57,7 @@ abstract class SharedRecordsContract {
           .isInstanceOf(CommitResult.Committed.class);
     }
 
-    PutOutcome put(String text, OptionalInt expected) {
+    RecordUpdateResult put(String text, OptionalInt expected) {
       return answer(records.put("one", text, expected));
     }
 
@@ -91,7 +91,7 @@ abstract class SharedRecordsContract {
     }
 
     @Override
-    public void overturned(String found) {
+    public void membershipRevoked(String found) {
       overturned = found;
     }
   }
@@ -116,9 +116,9 @@ abstract class SharedRecordsContract {
     assertThat(a.read()).isEmpty();
     assertThat(answer(a.records.names())).isEmpty();
 
-    assertThat(a.put("first\nline é\n", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("first\nline é\n", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     assertThat(a.read()).contains(record("first\nline é\n", 0));
-    assertThat(b.put("", at(0))).isEqualTo(new PutOutcome.Done(1));
+    assertThat(b.put("", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
     assertThat(b.read()).contains(record("", 1));
     assertThat(answer(b.records.names())).containsExactly("one");
   }
@@ -126,12 +126,12 @@ abstract class SharedRecordsContract {
   @Test
   void aWriteThatExpectsAnotherVersionChangesNothing() {
     Member a = new Member("a");
-    assertThat(a.put("x", at(0))).isEqualTo(new PutOutcome.Outdated());
-    assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("x", at(0))).isEqualTo(new RecordUpdateResult.Outdated());
+    assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
 
-    assertThat(a.put("y", NONE)).isEqualTo(new PutOutcome.Outdated());
-    assertThat(a.put("y", at(1))).isEqualTo(new PutOutcome.Outdated());
-    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new PutOutcome.Outdated());
+    assertThat(a.put("y", NONE)).isEqualTo(new RecordUpdateResult.Outdated());
+    assertThat(a.put("y", at(1))).isEqualTo(new RecordUpdateResult.Outdated());
+    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new RecordUpdateResult.Outdated());
     assertThat(a.read()).contains(record("x", 0));
     assertThat(a.overturned).isEmpty();
   }
@@ -139,12 +139,12 @@ abstract class SharedRecordsContract {
   @Test
   void aNodeOutsideTheClusterChangesNothing() {
     Member a = new Member("a");
-    assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     a.eject();
 
-    assertThat(a.put("y", at(0))).isEqualTo(new PutOutcome.Over());
-    assertThat(answer(a.records.remove("one", 0))).isEqualTo(new PutOutcome.Over());
-    assertThat(answer(a.records.put("two", "y", NONE))).isEqualTo(new PutOutcome.Over());
+    assertThat(a.put("y", at(0))).isEqualTo(new RecordUpdateResult.Over());
+    assertThat(answer(a.records.remove("one", 0))).isEqualTo(new RecordUpdateResult.Over());
+    assertThat(answer(a.records.put("two", "y", NONE))).isEqualTo(new RecordUpdateResult.Over());
     assertThat(a.overturned).contains("/things/");
     assertThat(new Member("b").read()).contains(record("x", 0));
   }
@@ -153,18 +153,18 @@ abstract class SharedRecordsContract {
   @ValueSource(booleans = {true, false})
   void aWriteRecoversFromALostResponse(boolean done) {
     Member a = new Member("a");
-    assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
 
     a.peer.loseNextAnswer(done);
-    assertThat(a.put("y", at(0))).isEqualTo(new PutOutcome.Done(1));
+    assertThat(a.put("y", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
     assertThat(a.read()).contains(record("y", 1));
 
     a.peer.loseNextAnswer(done);
-    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new PutOutcome.Done(1));
+    assertThat(answer(a.records.remove("one", 1))).isEqualTo(new RecordUpdateResult.Done(1));
     assertThat(a.read()).isEmpty();
 
     a.peer.loseNextAnswer(done);
-    assertThat(a.put("z", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("z", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     assertThat(a.read()).contains(record("z", 0));
   }
 
@@ -172,12 +172,12 @@ abstract class SharedRecordsContract {
   void aChangeWaitsForTheServersAndEndsWithTheSession() {
     Member a = new Member("a");
     a.peer.cut();
-    CompletableFuture<PutOutcome> waits = a.records.put("one", "x", NONE);
+    CompletableFuture<RecordUpdateResult> waits = a.records.put("one", "x", NONE);
     a.peer.restore();
-    assertThat(answer(waits)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(answer(waits)).isEqualTo(new RecordUpdateResult.Done(0));
 
     a.peer.expire();
-    CompletableFuture<PutOutcome> late = a.records.put("one", "y", at(0));
+    CompletableFuture<RecordUpdateResult> late = a.records.put("one", "y", at(0));
     assertThat(until(late::isDone)).isTrue();
     assertThatThrownBy(late::join).hasRootCauseInstanceOf(SessionLostException.class);
   }
@@ -186,7 +186,7 @@ abstract class SharedRecordsContract {
   void aTextThatIsTooLongIsRefused() {
     Member a = new Member("a");
     String longest = "é".repeat(SharedRecords.MAX_BYTES / 2);
-    assertThat(a.put(longest, NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put(longest, NONE)).isEqualTo(new RecordUpdateResult.Done(0));
 
     assertThatThrownBy(() -> a.records.put("one", longest + "x", at(0)))
         .isInstanceOf(IllegalArgumentException.class)
@@ -197,7 +197,7 @@ abstract class SharedRecordsContract {
   @Test
   void aRecordOfAnotherFormatIsNotMistakenForText() {
     Member a = new Member("a");
-    assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(a.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     var next = new StoreOp.Put("/things/one", Bytes.utf8("mirrorctl-record 2 \nx"), 0);
     assertThat(answer(a.peer.store().commit(List.of(next))))
         .isInstanceOf(CommitResult.Committed.class);
@@ -216,11 +216,11 @@ abstract class SharedRecordsContract {
     var told = new AtomicInteger();
     answer(a.records.watch(told::incrementAndGet));
 
-    assertThat(b.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
+    assertThat(b.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
     assertThat(until(() -> told.get() > 0)).isTrue();
 
     a.peer.cut();
-    assertThat(b.put("y", at(0))).isEqualTo(new PutOutcome.Done(1));
+    assertThat(b.put("y", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
     int before = told.get();
     a.peer.restore();
     assertThat(until(() -> told.get() > before)).isTrue();

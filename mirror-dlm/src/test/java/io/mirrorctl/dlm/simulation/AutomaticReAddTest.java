@@ -31,9 +31,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 class AutomaticReAddTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
-  /**
-   * A duration that is several times as long as a re-add takes after a first failure.
-   */
+  /** A duration that is several times as long as a re-add takes after a first failure. */
   private static final Duration LONG_ENOUGH = Duration.ofSeconds(16);
 
   private static final SectorRange DATA =
@@ -42,10 +40,12 @@ class AutomaticReAddTest {
   private final Simulation simulation = new Simulation(6);
   private final SimulatedCluster world =
       new SimulatedCluster(
-          Profile.find("unattended").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
+          SimulationProfile.find("unattended").orElseThrow(),
+          simulation,
+          SimulationEventTrace.hashOnly(simulation));
   private SharedDisk disk;
-  private Host first;
-  private Host last;
+  private SimulatedHost first;
+  private SimulatedHost last;
 
   private interface Command {
     void run(ClusterArray array) throws IOException;
@@ -56,7 +56,8 @@ class AutomaticReAddTest {
     world.begin();
     disk = world.disks().getFirst();
     awaitService();
-    Comparator<Host> bySlot = Comparator.comparingInt(host -> host.array().orElseThrow().slot());
+    Comparator<SimulatedHost> bySlot =
+        Comparator.comparingInt(host -> host.array().orElseThrow().slot());
     first = Collections.min(world.hosts(), bySlot); // This node performs the re-add.
     last = Collections.max(world.hosts(), bySlot);
     for (SharedDisk extra : world.disks().subList(2, world.disks().size())) {
@@ -74,14 +75,14 @@ class AutomaticReAddTest {
   }
 
   private void awaitService() {
-    world.hosts().forEach(Host::beginToServe);
+    world.hosts().forEach(SimulatedHost::beginToServe);
     await(
         "all nodes serve",
         () ->
             world.hosts().stream().allMatch(host -> host.array().isPresent() && host.hasServed()));
   }
 
-  private void run(Host host, Command command) {
+  private void run(SimulatedHost host, Command command) {
     CompletableFuture<Void> done =
         host.life()
             .orElseThrow()
@@ -103,7 +104,7 @@ class AutomaticReAddTest {
     failWith(SimFault.everything(IoFailure.GONE));
   }
 
-  private void restart(Host host) {
+  private void restart(SimulatedHost host) {
     host.kill();
     host.restart();
     awaitService();
@@ -161,7 +162,7 @@ class AutomaticReAddTest {
     unplug();
     world.hosts().forEach(host -> host.ways().cut(disk));
     world.powerCut();
-    world.hosts().forEach(Host::restart);
+    world.hosts().forEach(SimulatedHost::restart);
     awaitService();
     disk.heal();
     world.hosts().forEach(host -> host.ways().restore(disk));
@@ -222,10 +223,10 @@ class AutomaticReAddTest {
   }
 
   private void restartAll(boolean earlierRelease) {
-    world.hosts().forEach(Host::kill);
+    world.hosts().forEach(SimulatedHost::kill);
     disk.heal();
     world.hosts().forEach(host -> host.actAsEarlierRelease(earlierRelease));
-    world.hosts().forEach(Host::restart);
+    world.hosts().forEach(SimulatedHost::restart);
     awaitService();
   }
 

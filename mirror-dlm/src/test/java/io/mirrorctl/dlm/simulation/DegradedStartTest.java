@@ -29,10 +29,12 @@ class DegradedStartTest {
   private final Simulation simulation = new Simulation(6);
   private final SimulatedCluster world =
       new SimulatedCluster(
-          Profile.find("nodes").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
-  private Host first;
-  private Host second;
-  private Host third;
+          SimulationProfile.find("nodes").orElseThrow(),
+          simulation,
+          SimulationEventTrace.hashOnly(simulation));
+  private SimulatedHost first;
+  private SimulatedHost second;
+  private SimulatedHost third;
   private SharedDisk disk;
   private UUID array;
 
@@ -116,7 +118,7 @@ class DegradedStartTest {
     // Like an earlier release, a bare membership does not register in the ledger.
     CompletableFuture<JoinResult> joined =
         Membership.of(
-                MemberSettings.of(3).with(Host.SETTINGS.heartbeat()),
+                MemberSettings.of(3).with(SimulatedHost.SETTINGS.heartbeat()),
                 new MemberPorts(
                     loop,
                     env,
@@ -141,12 +143,12 @@ class DegradedStartTest {
   }
 
   private void blackout() {
-    world.hosts().forEach(Host::crash);
+    world.hosts().forEach(SimulatedHost::crash);
     simulation.run(Duration.ofSeconds(10));
   }
 
-  private void boot(Host... hosts) {
-    for (Host host : hosts) {
+  private void boot(SimulatedHost... hosts) {
+    for (SimulatedHost host : hosts) {
       host.want(false);
       host.requireProof();
       host.restartWithOnly(disk);
@@ -161,7 +163,7 @@ class DegradedStartTest {
     return first.refusal().orElse("started");
   }
 
-  private void run(Host host, ClusterPort.Work work) {
+  private void run(SimulatedHost host, ClusterPort.Work work) {
     CompletableFuture<Boolean> done =
         host.life()
             .orElseThrow()

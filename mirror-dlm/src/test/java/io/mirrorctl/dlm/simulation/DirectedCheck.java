@@ -18,11 +18,11 @@ record DirectedCheck(String id, String test, String symptom) {
       List.of(
           new DirectedCheck(
               "A14",
-              "core.array.internal.sync.SharedCopyingTest#aNodeThatWaitsForItsTurnToCopyCanLeave",
+              "core.array.internal.sync.ClusteredResyncTest#aNodeThatWaitsForItsTurnToCopyCanLeave",
               "TimeoutException"),
           new DirectedCheck(
               "T2",
-              "core.array.internal.io.SuspendListTest#windowsArePerNodeAndHalfOpen",
+              "core.array.internal.io.SuspendedWriteRangesTest#windowsArePerNodeAndHalfOpen",
               "in slot 2's window"),
           new DirectedCheck(
               "T4",
@@ -30,7 +30,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "valid=false"),
           new DirectedCheck(
               "R10",
-              "core.array.internal.sync.SharedCopyingTest#aReadRepairDoesNotOverwriteAnotherNodesWrite",
+              "core.array.internal.sync.ClusteredResyncTest#aReadRepairDoesNotOverwriteAnotherNodesWrite",
               "bytes["),
           new DirectedCheck(
               "R13",
@@ -46,7 +46,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "raise a throwable"),
           new DirectedCheck(
               "R19",
-              "core.array.internal.sync.SharedCopyingTest#aParkedWriteIsRepeatedWhereOldDataWasCopiedOverIt",
+              "core.array.internal.sync.ClusteredResyncTest#aParkedWriteIsRepeatedWhereOldDataWasCopiedOverIt",
               "bytes["),
           new DirectedCheck(
               "early",
@@ -70,15 +70,15 @@ record DirectedCheck(String id, String test, String symptom) {
               "disk 1..2"),
           new DirectedCheck(
               "path",
-              "dlm.simulation.HungDiskLifeTest#anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically",
+              "dlm.simulation.HungDiskSimulationTest#anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically",
               "to be true"),
           new DirectedCheck(
               "stopped",
-              "dlm.simulation.HungDiskLifeTest#aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt",
+              "dlm.simulation.HungDiskSimulationTest#aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt",
               "I11"),
           new DirectedCheck(
               "kept",
-              "dlm.simulation.HungDiskLifeTest#theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode",
+              "dlm.simulation.HungDiskSimulationTest#theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode",
               "I11"),
           new DirectedCheck(
               "left",

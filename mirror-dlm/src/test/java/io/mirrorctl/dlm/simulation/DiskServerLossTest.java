@@ -20,12 +20,14 @@ import org.junit.jupiter.api.extension.ExtendWith;
 class DiskServerLossTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);
   private static final Duration TIMEOUT =
-      Timeouts.unreachableDisk(Host.SETTINGS.heartbeat().sessionTimeout());
+      Timeouts.unreachableDisk(SimulatedHost.SETTINGS.heartbeat().sessionTimeout());
 
   private final Simulation simulation = new Simulation(6);
   private final SimulatedCluster world =
       new SimulatedCluster(
-          Profile.find("cut-way").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
+          SimulationProfile.find("cut-way").orElseThrow(),
+          simulation,
+          SimulationEventTrace.hashOnly(simulation));
   private final SimulatedDiskServers servers = new SimulatedDiskServers(world);
   private SharedDisk disk;
   private List<SharedDisk> otherDisks;
@@ -39,8 +41,8 @@ class DiskServerLossTest {
     otherDisks = world.disks().subList(1, world.disks().size());
   }
 
-  private void assertServes(List<Host> hosts, Duration limit) {
-    hosts.forEach(Host::beginToServe);
+  private void assertServes(List<SimulatedHost> hosts, Duration limit) {
+    hosts.forEach(SimulatedHost::beginToServe);
     assertThat(
             simulation.runUntil(
                 () -> hosts.stream().allMatch(host -> host.array().isPresent() && host.hasServed()),
@@ -75,7 +77,7 @@ class DiskServerLossTest {
 
   @Test
   void aDiskIsNotReleasedBesideANodeOfAnEarlierRelease() {
-    Host old = world.hosts().getLast();
+    SimulatedHost old = world.hosts().getLast();
     old.actAsEarlierRelease(true);
     old.kill();
     old.restart();
@@ -158,7 +160,7 @@ class DiskServerLossTest {
 
   @Test
   void aServerThatAnotherNodeReachesIsNotFailed() {
-    Host host = world.hosts().getFirst();
+    SimulatedHost host = world.hosts().getFirst();
     host.ways().inDisk(disk, true);
     servers.disconnect(List.of(host), disk);
     simulation.run(TIMEOUT.plusSeconds(5));

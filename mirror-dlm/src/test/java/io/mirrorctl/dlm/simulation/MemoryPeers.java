@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Store;
@@ -11,10 +11,10 @@ import java.util.function.BooleanSupplier;
 
 /** Sessions with simulated servers, for contract tests that other stores must also pass. */
 public final class MemoryPeers {
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   private final Simulation simulation = new Simulation(seed());
-  private final MemoryServers servers = new MemoryServers(simulation).patient();
+  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation).patient();
 
   private static long seed() {
     return Long.getLong("seed", new SplittableRandom().nextLong());
@@ -34,7 +34,7 @@ public final class MemoryPeers {
   /** See {@link StorePeers}. */
   public StorePeers.Peer peer() {
     SimulatedNode node = simulation.node("peer");
-    MemoryStore store = servers.connect(node, Duration.ofSeconds(10));
+    SimulatedStoreClient store = servers.connect(node, Duration.ofSeconds(10));
     return new StorePeers.Peer() {
       @Override
       public Store store() {
@@ -63,7 +63,8 @@ public final class MemoryPeers {
 
       @Override
       public void loseNextAnswer(boolean done) {
-        store.loseAnswer(1, done ? MemoryStore.Fate.DONE : MemoryStore.Fate.NOT_DONE);
+        store.loseAnswer(
+            1, done ? SimulatedStoreClient.Fate.DONE : SimulatedStoreClient.Fate.NOT_DONE);
       }
 
       @Override

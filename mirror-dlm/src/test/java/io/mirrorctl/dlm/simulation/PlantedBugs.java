@@ -21,100 +21,103 @@ final class PlantedBugs {
           bug(
               "A1",
               "bits are cleared while a role is vacant",
-              "core/array/internal/metadata/SlotStorage",
+              "core/array/internal/metadata/BitmapSlotStorage",
               "set.isComplete() && !members.isUnsettled()",
               "!members.isUnsettled()"),
           bug(
                   "A2",
-                  "what is written while a member is away leaves no bit",
-                  "core/array/internal/io/ArrayData",
-                  "CountedWrite.start(range, note, bitmap, account);",
-                  "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap, account);")
+                  "a write to a degraded array sets no bit in the bitmap",
+                  "core/array/internal/io/ArrayIoPath",
+                  "BitmapTrackedWrite.start(range, note, bitmap, account);",
+                  "BitmapTrackedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap, account);")
               .with(
-                  "core/array/internal/io/ArrayData",
+                  "core/array/internal/io/ArrayIoPath",
                   ".write(write.range(), durable",
                   ".write(range, durable"),
           bug(
               "A3",
-              "a failed write ends as a good one",
-              "core/array/internal/io/CountedWrite",
+              "the bitmap treats a failed write as successful",
+              "core/array/internal/io/BitmapTrackedWrite",
               "bits.endWrite(range, everywhere);",
               "bits.endWrite(range, true);"),
           bug(
               "A4",
-              "a read goes to a member that is being filled",
-              "core/array/internal/io/ReadSelection",
-              "for (Leg leg : set.inSync()) { if (usable",
-              "for (Leg leg : set.receiving()) { if (usable"),
+              "a read is sent to a member that is being rebuilt",
+              "core/array/internal/io/ReadBalancingStrategy",
+              "for (MirrorLeg leg : set.inSync()) { if (usable",
+              "for (MirrorLeg leg : set.receiving()) { if (usable"),
           bug(
               "A7",
-              "a dead node's bits are read from a member that is being filled",
-              "core/array/internal/metadata/SlotStorage",
-              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.readable()) {",
-              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
+              "a dead node's bitmap is read from a member that is being rebuilt",
+              "core/array/internal/metadata/BitmapSlotStorage",
+              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.readable()) {",
+              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (MirrorLeg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
           bug(
               "A8",
               "pages of slots other than 0 are not written",
-              "core/array/internal/metadata/SlotStorage",
+              "core/array/internal/metadata/BitmapSlotStorage",
               "boolean single = pages.size() == 1;",
               "boolean single = pages.size() == 1; if (slot > 0) { return; }"),
           bug(
                   "A11",
-                  "a receiver does not let go of what the sender waits for, and nobody puts it out",
+                  "a receiver keeps its acknowledgement lock, and the watchdog does not eject it",
                   "dlm/message/PerReceiverAckExchange",
                   "ResourceRequest.of(ownAck(), LockMode.NL).noting(note), ResourceRequest",
                   "ResourceRequest")
-              .with("dlm/message/Watchdog", "stop(); scheduleCheck(wait);", "stop();")
+              .with("dlm/message/SlowReceiverWatchdog", "stop(); scheduleCheck(wait);", "stop();")
               .hanging(),
           bug(
                   "A12",
-                  "who waits for its turn to change something answers no messages",
+                  "a node that waits for the token does not respond to messages",
                   "dlm/message/MessageSender",
                   "return !holds && !combinedRequestPending;",
                   "return !holds && !asks;")
               .hanging(),
           bug(
                   "A14",
-                  "who waits for its turn to copy cannot be stopped",
+                  "a node that waits for the resync lock cannot be stopped",
                   "dlm/cluster/ResyncPermits",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
               .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
-              .with("core/array/SharedRig", "work.orTimeout(GiveUp.SECONDS,", "work.orTimeout(10,"),
+              .with(
+                  "core/array/ClusteredArrayRig",
+                  "work.orTimeout(TestTimeout.SECONDS,",
+                  "work.orTimeout(10,"),
           bug(
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
-              "core/array/internal/peer/SharedArrayControl",
+              "core/array/internal/peer/PeerRequestHandler",
               "bitmap.rewriteAll(); storage.clear(slot, bitmap.header());",
               "storage.clear(slot, bitmap.header());"),
           bug(
               "T2",
-              "the end of one node's window opens those of all",
-              "core/array/internal/io/SuspendList",
+              "closing one node's resync window closes the windows of all nodes",
+              "core/array/internal/io/SuspendedWriteRanges",
               "windows.remove(slot);",
               "windows.clear();"),
           bug(
                   "T3",
-                  "a first chunk that is dirty is taken for none",
+                  "the dirty bit of the first chunk is ignored",
                   "core/bitmap/WriteIntentBitmap",
                   "need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left));",
                   "if (word + Long.numberOfTrailingZeros(left) > 0) { need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left)); }")
               .hanging(),
           bug(
               "T4",
-              "what a dead node wrote into a value block counts",
+              "a value block that a dead node wrote is not invalidated",
               "dlm/lock/GrantQueue",
               "queue.value = queue.value.invalid();",
               ""),
           bug(
               "T6",
-              "a write that found no window is not counted as in flight",
-              "core/array/internal/io/SuspendList",
+              "a write outside all resync windows is not counted as in flight",
+              "core/array/internal/io/SuspendedWriteRanges",
               "inFlight.add(range);",
               ""),
           bug(
               "T7",
-              "copying and a write of the same place overlap",
+              "a resync copies a range concurrently with a write to it",
               "core/array/internal/sync/RangeCopy",
               "try (var _ = ranges.acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
@@ -126,32 +129,32 @@ final class PlantedBugs {
               "loadSlot(candidate, slot, bitmap, false); break;"),
           bug(
               "T9",
-              "who fills a member copies only what it wrote itself",
+              "a rebuild ignores the bitmaps of the other nodes",
               "core/array/SyncWork",
               "if (slot != cluster.slot()) {",
               "if (slot == cluster.slot()) {"),
           bug(
               "R1",
-              "a death counts before the lease is over",
+              "a node is declared dead before its lease has expired",
               "dlm/member/DeathDetector",
               "return wait.plus(wait.dividedBy(CLOCK_DRIFT_DIVISOR)).minus(peers.leaseAge(member.id()));",
               "return Duration.ZERO;"),
           bug(
               "R2",
-              "the lease counts from the answer of a renewal",
+              "the lease is timed from the reply to a renewal instead of the request",
               "dlm/member/Lease",
               "renewed = sent;",
               "renewed = now();"),
           bug(
               "R3",
-              "the set of members changes while I/O by the old one is in flight",
+              "the member set changes while I/O to the old set is in flight",
               "core/array/internal/membership/IoGate",
               "try { while (passes > 0) {",
               "try { while (passes > 99) {"),
           bug(
               "R4",
-              "reads take turns among members that may differ",
-              "core/array/internal/io/ReadSelection",
+              "reads alternate between members that may differ",
+              "core/array/internal/io/ReadBalancingStrategy",
               "return byHash(set, unit, usable);",
               "return byHash(set, TURN.incrementAndGet(), usable);"),
           bug(
@@ -162,8 +165,8 @@ final class PlantedBugs {
               ""),
           bug(
               "R7",
-              "the lease is not asked when I/O is submitted",
-              "dlm/cluster/LeaseGate",
+              "the lease is not checked when I/O is submitted",
+              "dlm/cluster/IoLeaseGate",
               "while (held || ended != null || !isValid.getAsBoolean()) {",
               "while (held || ended != null) {"),
           bug(
@@ -174,7 +177,7 @@ final class PlantedBugs {
               "while (mine.ahead > 99) {"),
           bug(
               "R10",
-              "the repair of a read error does not keep other nodes' writes away",
+              "a read repair does not suspend the writes of other nodes",
               "core/array/internal/io/ReadRepair",
               "permit.announce(List.of(ClusterPort.Window.of(range)));",
               ""),
@@ -186,15 +189,15 @@ final class PlantedBugs {
               ""),
           bug(
                   "R12",
-                  "a lock is changed though the nodes have changed since it was looked at",
+                  "a lock change is committed without checking that the view is unchanged",
                   "dlm/lock/LockCommitPlan",
                   "ops.add(member.viewCheck());",
                   "")
               .hanging(),
           bug(
                   "R13",
-                  "a change that a dead node began is not ended",
-                  "dlm/cluster/Takeover",
+                  "a takeover does not complete a member change that the dead node began",
+                  "dlm/cluster/DeadNodeTakeover",
                   "changes.settleIfInterrupted(held);",
                   "")
               // The write hangs, so the test needs a timeout.
@@ -204,13 +207,13 @@ final class PlantedBugs {
                   "first.writing(CHUNK, 1).get(30, TimeUnit.SECONDS); third.write(2"),
           bug(
               "R14",
-              "who does not answer a message is not put out",
-              "dlm/message/Watchdog",
+              "a node that does not respond to a message is not ejected",
+              "dlm/message/SlowReceiverWatchdog",
               "stop(); scheduleCheck(wait);",
               "stop();"),
           bug(
                   "R15",
-                  "who comes in does not ask what is copied",
+                  "a joining node ignores the active resync windows",
                   "dlm/cluster/ArrayJoin",
                   "if (!block.windows().isEmpty()) {",
                   "if (block.windows().size() > 99) {")
@@ -218,8 +221,8 @@ final class PlantedBugs {
               .with("dlm/cluster/SharedWindowsTest", "write.get(200,", "write.get(60_000,"),
           bug(
                   "R17",
-                  "a dead node's slot is free before anybody has its bits",
-                  "dlm/cluster/Takeover",
+                  "a takeover frees a dead node's slot without adopting its bitmap",
+                  "dlm/cluster/DeadNodeTakeover",
                   "array.adopt(gone.getKey());",
                   "")
               .hanging(),
@@ -232,8 +235,8 @@ final class PlantedBugs {
           bug(
               "R24",
               "a flush does not reach every member",
-              "core/array/internal/io/MemberWrites",
-              "Durable.EVERYTHING, () -> {}, new LegIo.Flush()).runUntilAcknowledgeable();",
+              "core/array/internal/io/MemberWriteDispatcher",
+              "Durable.EVERYTHING, () -> {}, new ParallelMemberIo.Flush()).runUntilAcknowledgeable();",
               "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).runUntilAcknowledgeable();"),
           bug(
               "bit",
@@ -244,7 +247,7 @@ final class PlantedBugs {
           bug(
               "page",
               "pages of the bitmap are written without being durable",
-              "core/array/internal/metadata/SlotStorage",
+              "core/array/internal/metadata/BitmapSlotStorage",
               "single ? WriteOption.ONLY_DURABLE : WriteOption.NONE",
               "WriteOption.NONE"),
           bug(
@@ -255,108 +258,108 @@ final class PlantedBugs {
               "while (outcome == Outcome.FAILED) {"),
           bug(
               "absent",
-              "an array starts without members that are not at hand",
+              "an array starts although some of its members are unreachable",
               "core/array/internal/assembly/MissingMembers",
               "if (alone && areAllRolesInSync()) {",
               "if (numbers != null) {"),
           bug(
               "window",
-              "the others are not told what is copied",
+              "the other nodes are not notified of a resync window",
               "dlm/cluster/ResyncPermits",
-              "tell(new Resyncing(ResyncWindows.of(windows)));",
+              "broadcast(new Resyncing(ResyncWindows.of(windows)));",
               ""),
           bug(
               "early",
-              "members are filled while a dead node's bits are not known",
+              "a rebuild starts before a dead node's bitmap is known",
               "core/array/SyncWork",
               "boolean tooEarly = deaths < 0 && !recovering.isEmpty();",
               "boolean tooEarly = false;"),
           bug(
               "deaths",
-              "a member is in sync though a node died while it was filled",
+              "a member is marked in sync although a node died during its rebuild",
               "core/array/internal/sync/SyncPass",
               "&& cluster.deaths() == deaths;",
               ";"),
           bug(
               "dirty",
-              "a member is in sync though chunks became dirty while it was filled",
+              "a member is marked in sync although chunks became dirty during its rebuild",
               "core/array/internal/sync/SyncPass",
               "sameLegs(now) && bitmap.neededChunks() == 0",
               "sameLegs(now)"),
           bug(
               "copied",
               "a chunk whose copy failed counts as copied",
-              "core/bitmap/CounterPage",
+              "core/bitmap/ChunkCounterPage",
               "int next = (word & ~RESYNC) | (copied ? 0 : NEEDED);",
               "int next = word & ~RESYNC;"),
           bug(
               "source",
-              "members are copied from another one than is read",
+              "a resync copies from a different member than the one that serves reads",
               "core/array/internal/sync/RangeCopy",
-              "range.startBytes() / ReadSelection.UNIT_BYTES,",
-              "range.startBytes() / ReadSelection.UNIT_BYTES + 5,"),
+              "range.startBytes() / ReadBalancingStrategy.UNIT_BYTES,",
+              "range.startBytes() / ReadBalancingStrategy.UNIT_BYTES + 5,"),
           bug(
               "settle",
-              "the others are not told that the members have changed",
+              "the other nodes are not notified of a member change",
               "dlm/cluster/MemberChangeCoordinator",
               "var _ = held.send(new MetadataUpdated(told.events(), told.source()));",
               ""),
           bug(
               "events",
-              "superblocks change and their events do not",
+              "superblocks change without an increase of the event count",
               "core/array/internal/membership/MemberChanges",
               "proposed = vacant.filledIn(next).withEvents(events);",
               "proposed = vacant.filledIn(next).withEvents(events - 1);"),
           bug(
               "result",
-              "what was read counts though the lease is over",
+              "the result of a read is used although the lease has expired",
               "core/block/LeasedDevice",
               "device.read(offset, into); } finally { requests.returned(request); } lease.await();",
               "device.read(offset, into); } finally { requests.returned(request); }"),
           bug(
               "late",
-              "writes that came back too late are forgotten",
+              "writes that complete after the lease has expired are not reported",
               "core/block/LeasedDevice",
               "lease.reportLateWrite(name(), SectorRange.coveringBytes(offset, length));",
               ""),
           bug(
                   "grant",
-                  "a lock is granted beside one that excludes it",
+                  "a lock is granted although an incompatible lock is held",
                   "dlm/lock/GrantQueue",
                   ".allMatch(wanted::isCompatibleWith);",
                   ".limit(1).allMatch(wanted::isCompatibleWith);")
               .hanging(),
           bug(
               "back",
-              "a disk is taken back while what it was sent before it failed is still out",
+              "a disk is re-added while requests from before its failure are in flight",
               "core/array/internal/member/MemberDevice",
               "if (!awaitDrained(detector::changes, DRAIN_TIMEOUT_NANOS) || isInDoubt()) { throw writesInFlightError(); }",
               ""),
           bug(
               "stopped",
-              "a disk is taken back while a node that has stopped the array has writes out there",
+              "a disk is re-added while a node that stopped the array has writes in flight",
               "dlm/cluster/ClusterArray",
               "awaitWrites(); Await.done(",
               "Await.done("),
           bug(
                   "path",
-                  "a node leaves a disk to the others while writes of its own are out there",
-                  "dlm/cluster/DiskPaths",
+                  "a node leaves a disk to other nodes while its own writes are in flight",
+                  "dlm/cluster/DiskPathFailureCheck",
                   "if (!suspect && !array.receiving().contains(number)) {",
                   "if (false) {")
               .with(
-                  "dlm/cluster/DiskPaths",
+                  "dlm/cluster/DiskPathFailureCheck",
                   "if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {",
                   "if (false) {"),
           bug(
               "kept",
-              "a disk that a node had given up stays, and nobody waits for what is out there",
-              "core/array/internal/peer/SharedArrayControl",
+              "a node keeps a disk it had abandoned without draining its requests",
+              "core/array/internal/peer/PeerRequestHandler",
               "while (member.device().hasUnfinishedRequests() && !gate.isClosed()) {",
               "while (member == null) {"),
           bug(
                   "hung",
-                  "a regroup waits for what hangs at a disk",
+                  "a regroup waits for requests that hang on a disk",
                   "core/array/internal/member/DiskWatchdog",
                   "device.leaveBehind();",
                   "")
@@ -366,7 +369,7 @@ final class PlantedBugs {
                   "lock.unlock(); }"),
           bug(
                   "elsewhere",
-                  "a read that takes long goes where another node may be writing",
+                  "a slow read switches members where another node may be writing",
                   "core/array/internal/io/ReadMemberSelector",
                   "set.inSync().size() > 1 && policy.dependsOnSettled() && isSettled(",
                   "set.inSync().size() > 1 && isSettled(")
@@ -376,25 +379,25 @@ final class PlantedBugs {
                   "!leg.member().device().isLagging()"),
           bug(
               "R22",
-              "a node that may read a range of a coherent array writes there too",
-              "dlm/cluster/CoherentRange",
+              "a node writes to a coherent range while it holds only a read lock",
+              "dlm/cluster/ClusterRangeLock",
               "return held == LockMode.PW || held == mode;",
               "return held != LockMode.NL;"),
           bug(
               "update",
               "nodes update the same range of a coherent array at the same time",
-              "dlm/cluster/ClientDevice",
+              "dlm/cluster/ClusterArrayDevice",
               "boolean[] written = new boolean[1]; ordered( LockMode.PW,",
               "boolean[] written = new boolean[1]; ordered( LockMode.PR,"),
           bug(
               "lasting",
-              "an update that is to be durable is not",
-              "core/array/internal/io/AlignedRequests",
+              "an update ignores the request for durability",
+              "core/array/internal/io/SectorAlignmentAdapter",
               "rewrite(offset, length, update, durability(options));",
               "rewrite(offset, length, update, WriteOption.NONE);"),
           bug(
                   "unknown",
-                  "who comes after a death writes where the dead may have copied",
+                  "a node that joins after a death writes where the dead node may have copied",
                   "dlm/cluster/ArrayJoin",
                   "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
                   "")

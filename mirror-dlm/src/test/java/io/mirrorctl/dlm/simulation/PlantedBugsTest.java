@@ -25,7 +25,10 @@ import org.junit.jupiter.params.provider.MethodSource;
 class PlantedBugsTest {
   /** The rarest bugs appear in one of several hundred runs of their profile. */
   private static final SeedSearch SEARCH =
-      new SeedSearch(PlantedBugRun.class, Profile.ALL.stream().map(Profile::name).toList(), 1000);
+      new SeedSearch(
+          PlantedBugRun.class,
+          SimulationProfile.ALL.stream().map(SimulationProfile::name).toList(),
+          1000);
 
   @Test
   void everyBugMatchesTheSource() {

@@ -22,7 +22,7 @@ final class PlantedChecksumBugs {
               "on.keeper().replace(List.of(slot));"),
           bug(
               "C22",
-              "a disk that has lost writes is believed, as its old pages agree with it",
+              "the oldest checksum page is used, so a disk that lost writes is trusted",
               "core/array/internal/integrity/ChecksumStorage",
               ".max(Comparator.comparingLong(Page::number))",
               ".min(Comparator.comparingLong(Page::number))"));

@@ -9,9 +9,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/**
- * Plants bugs that each remove one guard of an automatic degraded start.
- */
+/** Plants bugs that each remove one guard of an automatic degraded start. */
 @Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class PlantedDegradedStartBugsTest {
@@ -27,8 +25,8 @@ class PlantedDegradedStartBugsTest {
             "\"started\""),
         Arguments.of(
             PlantedBug.of(
-                "proof-minority: one node may confirm the record",
-                "dlm/cluster/DegradedStartProof",
+                "proof-minority: a minority of nodes can confirm the in-sync record",
+                "dlm/cluster/DegradedStartSafetyCheck",
                 "2 * confirmations <= joins.voters().size()",
                 "confirmations == 0"),
             "aMinorityCannotRuleOutARestoredBackup",
@@ -36,15 +34,15 @@ class PlantedDegradedStartBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "proof-old-votes: votes of dead nodes count",
-                "dlm/cluster/DegradedStartProof",
+                "dlm/cluster/DegradedStartSafetyCheck",
                 "|| !node.standing().view().contains(incarnation)",
                 ""),
             "votesInABackupDoNotCount",
             "I5:"),
         Arguments.of(
             PlantedBug.of(
-                "proof-veto: a later state is outvoted",
-                "dlm/cluster/DegradedStartProof",
+                "proof-veto: a node with a higher event count is outvoted",
+                "dlm/cluster/DegradedStartSafetyCheck",
                 "vote.get().events() > record.members().events()",
                 "false"),
             "oneNodeWithALaterStateOverrulesTheMajority",
@@ -52,7 +50,7 @@ class PlantedDegradedStartBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "proof-release: joins by earlier releases are ignored",
-                "dlm/cluster/DegradedStartProof",
+                "dlm/cluster/DegradedStartSafetyCheck",
                 "!joins.uncounted().equals(record.seal())",
                 "false"),
             "aJoinByAnEarlierReleaseVoidsTheProof",

@@ -16,14 +16,14 @@ final class PlantedDiskBugs {
       List.of(
           bug(
               "unlogged",
-              "a member is filled without sectors that no disk can read, and does not log them",
+              "a rebuild skips unreadable sectors without logging them as bad",
               "core/array/internal/sync/RangeCopy",
               "return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;",
               "return Result.DONE;"),
           bug(
               "unwritten",
-              "a sector leaves the bad-block log though the write did not go there",
-              "core/array/internal/member/PartialWrite",
+              "a sector is removed from the bad-block log without being rewritten",
+              "core/array/internal/member/BadBlockAwareWrite",
               "if (!write.attempt(bad)) {",
               "if (bad.isEmpty()) {"),
           bug(
@@ -34,19 +34,19 @@ final class PlantedDiskBugs {
               "if (false) {"),
           bug(
               "half-known",
-              "any disk of the array passes for the member",
+              "any disk of the array is accepted as the member",
               "core/array/internal/metadata/MemberVerifier",
               "s.setUuid().equals(array) && s.deviceUuid().equals(uuid)",
               "s.setUuid().equals(array)"),
           bug(
               "age",
-              "an older state of a disk passes for the disk",
+              "an older snapshot of a disk is accepted as the current member",
               "core/array/internal/metadata/MemberVerifier",
               "if (used.isEmpty()) {",
               "if (used.isEmpty() || known.isPresent()) {"),
           bug(
               "others",
-              "a disk passes that has all of this node's writes, and lacks those of others",
+              "a disk is accepted although it lacks the writes of other nodes",
               "core/array/internal/metadata/MemberVerifier",
               "closely && isShared ? onAll(member, geometry)",
               "!closely && isShared ? onAll(member, geometry)"));

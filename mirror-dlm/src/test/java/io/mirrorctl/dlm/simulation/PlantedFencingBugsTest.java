@@ -22,17 +22,17 @@ class PlantedFencingBugsTest {
   static List<PlantedBug> bugs() {
     return List.of(
         PlantedBug.of(
-            "a node without an agent says yes for all",
+            "a node without a fence agent treats required fencing as complete",
             "dlm/member/DeathDetector",
             "return !agent.isNone() || !fencing.isRequired();",
             "return true;"),
         PlantedBug.of(
-            "a node without an agent tells the others that the dead is fenced",
+            "a node without a fence agent reports to the others that a dead node is fenced",
             "dlm/member/DeathDetector",
             "return !agent.isNone() && fenceState(id) == FenceState.FENCED;",
             "return fenceState(id) == FenceState.FENCED;"),
         PlantedBug.of(
-            "a node vouches for an earlier life whose I/O has not returned",
+            "a node confirms the end of an earlier incarnation whose I/O is still in flight",
             "dlm/member/ClusterMember",
             "ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));",
             "end.complete(null);"));
@@ -42,22 +42,22 @@ class PlantedFencingBugsTest {
   static List<PlantedBug> bugsOfOutages() {
     return List.of(
         PlantedBug.of(
-            "nobody gets the time to come back",
+            "nodes get no grace period to return after an outage",
             "dlm/member/DeathDetector",
             "return OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id));",
             "return Duration.ZERO;"),
         PlantedBug.of(
-            "only who has just come gives others the time to come back",
+            "only a node that has just joined grants the others a grace period",
             "dlm/member/PeerLiveness",
             ".anyMatch(other ->",
             ".limit(0).anyMatch(other ->"),
         PlantedBug.of(
-            "who comes back does not vouch for its earlier life",
+            "a rejoining node does not confirm that its earlier incarnation has ended",
             "dlm/member/DeathDetector",
             "if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {",
             "if (isConfirmedByAgent(member.id())) {"),
         PlantedBug.of(
-            "the dead are never fenced after an outage",
+            "dead nodes are never fenced after an outage",
             "dlm/member/DeathDetector",
             "Duration left = gracePeriodLeft(member);",
             "Duration left = isInGracePeriod(id) ? OUTAGE_GRACE_PERIOD : gracePeriodLeft(member);"));

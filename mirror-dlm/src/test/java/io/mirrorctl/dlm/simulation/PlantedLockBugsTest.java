@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.dlm.lock.LockLife;
+import io.mirrorctl.dlm.lock.LockSimulationRun;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
@@ -32,7 +32,7 @@ class PlantedLockBugsTest {
     return List.of(
         new Planted(
             PlantedBug.of(
-                "a kept lock is taken after the end of the lease",
+                "a cached lock is acquired after the lease has expired",
                 "dlm/lock/CachedGrant",
                 "|| !lock.hasLease()",
                 ""),
@@ -40,7 +40,7 @@ class PlantedLockBugsTest {
             "I4"),
         new Planted(
             PlantedBug.of(
-                "a lock is given back that was taken again",
+                "a cached lock is released although it has been reacquired",
                 "dlm/lock/LockCache",
                 "LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;",
                 "LockMode inUse = LockMode.NL;"),
@@ -48,7 +48,7 @@ class PlantedLockBugsTest {
             "I8"),
         new Planted(
             PlantedBug.of(
-                "a value is not written as the lock is kept",
+                "a value block update is skipped when the lock is cached",
                 "dlm/lock/CachedGrant",
                 "return asked.value().isEmpty() && ",
                 "return "),
@@ -56,7 +56,7 @@ class PlantedLockBugsTest {
             "I7"),
         new Planted(
             PlantedBug.of(
-                    "nobody hears who wants a kept lock, and it is kept for ever",
+                    "a cached lock is never released when another node requests it",
                     "dlm/lock/LockCache",
                     "if (lock.isKept()) {",
                     "if (false) {")
@@ -65,15 +65,15 @@ class PlantedLockBugsTest {
             "I9"),
         new Planted(
             PlantedBug.of(
-                "a kept lock is taken between prep and done",
-                "dlm/lock/ViewFollower",
+                "a cached lock is acquired between the prep and done phases of a regroup",
+                "dlm/lock/LockspaceViewTracker",
                 "member.keptLocks().close();",
                 ""),
             "faults",
             "between prep and done"),
         new Planted(
             PlantedBug.of(
-                "a kept lock has the numbers of other nodes' grants",
+                "a cached lock reuses the sequence numbers of other nodes' grants",
                 "dlm/lock/CachedGrant",
                 "|| number >= lastNumber",
                 ""),
@@ -81,7 +81,7 @@ class PlantedLockBugsTest {
             "has number"),
         new Planted(
             PlantedBug.of(
-                "numbers go on though another node had the lock",
+                "cached sequence numbers continue although another node has held the lock",
                 "dlm/lock/CachedGrant",
                 "byThisNode && now - 1 == version && number",
                 "number"),
@@ -92,7 +92,7 @@ class PlantedLockBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Planted planted) throws Exception {
-    new SeedSearch(LockLife.class, planted.kind(), SEEDS)
+    new SeedSearch(LockSimulationRun.class, planted.kind(), SEEDS)
         .assertFinds(planted.bug(), planted.says());
   }
 }

@@ -22,7 +22,7 @@ final class PlantedPathLossBugs {
               "e.getMessage());"),
           bug(
               "uncut",
-              "a node fails its requests, and opens their ranges, before its session is cut",
+              "a node fails its requests and unlocks their ranges before its session is cut",
               "dlm/cluster/LostConnectionHandler",
               "held.propose(new Cut(number, lost.get()))",
               "Optional.of(new Delivery.Refused(0, CUT))"));

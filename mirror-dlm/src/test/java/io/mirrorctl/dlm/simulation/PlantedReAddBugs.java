@@ -26,7 +26,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-forgotten",
               "a restart discards the recorded causes",
-              "core/array/internal/management/FailureRecordUpkeep",
+              "core/array/internal/management/FailureRecordUpdater",
               "(forced && entry.cause().isTransient())",
               "entry.cause().isTransient()"),
           bug(
@@ -62,7 +62,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-link",
               "a node is ready after a single successful probe",
-              "core/readd/ReturnWatch",
+              "core/readd/FailedDiskMonitor",
               "&& confirmedAt - foundAt >= time.toMillis()",
               ""),
           bug(
@@ -80,7 +80,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-source",
               "the old copy is overwritten from a disk with read errors",
-              "core/array/internal/management/FailureRecordUpkeep",
+              "core/array/internal/management/FailureRecordUpdater",
               "return set.inSync().size() == 1",
               "return false"),
           bug(

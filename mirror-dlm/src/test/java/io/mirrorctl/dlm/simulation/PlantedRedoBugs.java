@@ -13,19 +13,19 @@ final class PlantedRedoBugs {
       List.of(
           bug(
               "half",
-              "a node reads where a dead one has left half of an atomic write",
-              "dlm/cluster/CoherentRange",
+              "a node reads a range in which a dead node left a torn atomic write",
+              "dlm/cluster/ClusterRangeLock",
               "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
               "mayBeTorn = false;"),
           bug(
               "left",
-              "nobody finishes what a dead node wrote atomically",
-              "dlm/cluster/Takeover",
+              "a takeover does not complete a dead node's atomic write",
+              "dlm/cluster/DeadNodeTakeover",
               "array.finishWrite(gone.getKey(), waiting.keySet());",
               ""),
           bug(
               "again",
-              "an atomic write that has ended is done again after a death",
+              "a completed atomic write is replayed after a node dies",
               "core/array/internal/atomic/AtomicWrites",
               "uninterruptibly(place::clear);",
               "if (redo == null) { uninterruptibly(place::clear); }"));

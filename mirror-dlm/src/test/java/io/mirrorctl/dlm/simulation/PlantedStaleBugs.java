@@ -14,7 +14,7 @@ final class PlantedStaleBugs {
           bug(
               "stale-start",
               "a node starts an array without checking the in-sync record",
-              "dlm/cluster/ArrayClusterPort",
+              "dlm/cluster/DlmClusterPort",
               "registry.refuseStale(disks);",
               ""),
           bug(

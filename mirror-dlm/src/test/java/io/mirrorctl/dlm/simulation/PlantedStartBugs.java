@@ -13,20 +13,23 @@ final class PlantedStartBugs {
       List.of(
           bug(
                   "first",
-                  "a started write ends with the first member that has done it",
-                  "core/array/internal/member/LegIo",
+                  "an asynchronous write completes as soon as one member has completed it",
+                  "core/array/internal/member/ParallelMemberIo",
                   "new ResultCollector(legs.size(), ended);",
                   "new ResultCollector(1, ended);")
-              .with("core/array/internal/member/LegIo", "if (--left > 0) {", "if (--left != 0) {"),
+              .with(
+                  "core/array/internal/member/ParallelMemberIo",
+                  "if (--left > 0) {",
+                  "if (--left != 0) {"),
           bug(
               "account",
-              "a started write is counted out of the bitmap when it begins",
-              "core/array/internal/io/AsyncRequests",
+              "an asynchronous write is marked complete in the bitmap when it begins",
+              "core/array/internal/io/AsyncArrayIoPath",
               "if (!started) { counted.end(true); }",
               "counted.end(true);"),
           bug(
                   "repeat",
-                  "a started write lets go of its range before it is repeated",
+                  "an asynchronous write releases its range lock before it is retried",
                   "core/array/internal/io/MemberWrite",
                   "void failed(IOException cause);",
                   "void failed(IOException cause); default void repeated() {}")
@@ -35,7 +38,7 @@ final class PlantedStartBugs {
                   "} else { env.ioWhenPossible(() -> {",
                   "} else { then.repeated(); env.ioWhenPossible(() -> {")
               .with(
-                  "core/array/internal/io/AsyncRequests",
+                  "core/array/internal/io/AsyncArrayIoPath",
                   "@Override public void done() { try { counted.done(); } finally { held.close();",
                   """
                   private boolean free;
@@ -44,24 +47,24 @@ final class PlantedStartBugs {
                   @Override public void done() { try { counted.done(); } finally { free();
                   """)
               .with(
-                  "core/array/internal/io/AsyncRequests",
+                  "core/array/internal/io/AsyncArrayIoPath",
                   "counted.failed(cause); held.close();",
                   "counted.failed(cause); free();"),
           bug(
               "submission",
-              "the lease is not asked when a batch is submitted",
+              "the lease is not checked when a batch is submitted",
               "core/block/LeasedDevice",
               "begun = lease.isValid() && super.mayBegin();",
               "begun = super.mayBegin();"),
           bug(
               "completion",
-              "the lease is not asked when a started request ends",
+              "the lease is not checked when an asynchronous request completes",
               "core/block/LeasedDevice",
               "!begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> usable(outcome))",
               "outcome"),
           bug(
                   "buffer",
-                  "a buffer is used again while its request is under way",
+                  "a buffer is reused while its request is in flight",
                   "core/array/internal/member/MemberDevice",
                   "request.start(batch)) { return true;",
                   "request.start(batch)) { request.releaseEarly(); return true;")
@@ -79,7 +82,7 @@ final class PlantedStartBugs {
                   "if (!left && !isReleased) { release(); }"),
           bug(
                   "batch",
-                  "a batch is kept back while the members change",
+                  "the member set can change while a batched write is pending",
                   "core/array/internal/io/MemberWrite",
                   "} finally { if (!started) { exit(); } } return started;",
                   "} finally { exit(); } return started;")
@@ -89,24 +92,24 @@ final class PlantedStartBugs {
                   "if (failures.isEmpty()) { then.done();")
               .with(
                   "core/array/internal/io/MemberWrite",
-                  "settle(judge(targets, failures));",
-                  "enter(); settle(judge(targets, failures));"),
+                  "settle(evaluateAttempt(targets, failures));",
+                  "enter(); settle(evaluateAttempt(targets, failures));"),
           bug(
               "raced",
-              "a started read does not ask at its end whether what it read may be undone",
-              "core/array/internal/io/AsyncRequests",
+              "an asynchronous read does not check whether its data may be rolled back",
+              "core/array/internal/io/AsyncArrayIoPath",
               "failure == null && !mayBeUndone();",
               "failure == null;"),
           bug(
                   "order",
-                  "a started request lets other nodes into its range when it begins",
-                  "dlm/cluster/ClientDevice",
+                  "an asynchronous request releases its coherent range when it begins",
+                  "dlm/cluster/ClusterArrayDevice",
                   "if (!started) { exit.ifPresent(Runnable::run); end(); }",
                   "exit.ifPresent(Runnable::run); if (!started) { end(); }")
-              .with("dlm/cluster/ClientDevice", "exit.run(); end();", "end();"),
+              .with("dlm/cluster/ClusterArrayDevice", "exit.run(); end();", "end();"),
           bug(
                   "unmarked",
-                  "a write is started before its bit is durable",
+                  "an asynchronous write starts before its bit is durable",
                   "core/bitmap/ChunkWriteTracker",
                   "if (slot.isIdle() || !slot.bits().areStable(first, last)) { return false; }",
                   "if (slot.isIdle()) { return false; }")
@@ -116,7 +119,7 @@ final class PlantedStartBugs {
                   "counted;"),
           bug(
               "hasty",
-              "the first write of a chunk goes to the members beside its bit",
+              "the first write to a chunk is sent concurrently with its bitmap update",
               "core/bitmap/BitmapWaitQueue",
               "parked.add(new Parked(durable, write));",
               "ready.add(write::marked);"));

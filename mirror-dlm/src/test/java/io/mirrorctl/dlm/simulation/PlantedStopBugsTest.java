@@ -16,7 +16,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a disk server exits before the nodes have released its disk",
-                "core/array/internal/membership/PlannedStops",
+                "core/array/internal/membership/DiskServerShutdownHandler",
                 "} return Vote.IN_USE;",
                 "} return Vote.PROCEED;"),
             "clientsDoNotWaitForAServerThatAnnouncedItsShutdown",
@@ -24,7 +24,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a disk is released in favor of one that is also stopping",
-                "core/array/internal/membership/PlannedStops",
+                "core/array/internal/membership/DiskServerShutdownHandler",
                 "other != except && other.device().isAvailable()",
                 "other != except"),
             "serversThatStopTogetherAreNeitherFailedNorDelayed",
@@ -32,7 +32,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "the last current copy stops during a rebuild",
-                "core/array/internal/membership/PlannedStops",
+                "core/array/internal/membership/DiskServerShutdownHandler",
                 "return Vote.REBUILDING;",
                 "return Vote.PROCEED;"),
             "theLastCopyIsKeptUntilAReturningDiskIsRebuilt",
@@ -40,7 +40,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "the last current copy waits for a rebuild that cannot start",
-                "core/array/internal/membership/PlannedStops",
+                "core/array/internal/membership/DiskServerShutdownHandler",
                 "returning || anyAvailable(set.recovering())",
                 "set.isDegraded()"),
             "theLastCopyIsNotDelayedIfNoOtherDiskCanBeRebuilt",
@@ -48,7 +48,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a regroup waits for the disk of a dead host",
-                "core/array/internal/membership/UnreachableDisks",
+                "core/array/internal/membership/UnreachableDiskHandler",
                 "device.leaveBehind();",
                 ""),
             "aHostThatDiesWithANodeAndADiskCostsOneTimeout",
@@ -63,16 +63,16 @@ class PlantedStopBugsTest {
             "all disks stay in sync"),
         Arguments.of(
             PlantedBug.of(
-                "a ZooKeeper outage counts against a disk",
-                "core/array/internal/membership/UnreachableDisks",
+                "a disk is failed because of a ZooKeeper outage",
+                "core/array/internal/membership/UnreachableDiskHandler",
                 "!device.hasLease() ||",
                 ""),
             "aZooKeeperOutageAddsOnlyAShortGracePeriod",
             "all disks stay in sync"),
         Arguments.of(
             PlantedBug.of(
-                "an outage of all disk servers counts against the last to return",
-                "core/array/internal/membership/UnreachableDisks",
+                "the last disk to return from an outage of all disk servers is failed",
+                "core/array/internal/membership/UnreachableDiskHandler",
                 "|| availableCopies().findAny().isEmpty()",
                 ""),
             "anOutageOfAllServersFailsNoDisk",
@@ -89,7 +89,7 @@ class PlantedStopBugsTest {
   void aReleaseWithoutAnAutomaticReturnIsFound() throws Exception {
     PlantedBug.of(
             "a disk is released although it will not be re-added",
-            "core/array/internal/membership/PlannedStops",
+            "core/array/internal/membership/DiskServerShutdownHandler",
             "&& reAddsByBitmap.getAsBoolean()",
             "")
         .assertFoundBy(
@@ -101,9 +101,9 @@ class PlantedStopBugsTest {
   void aVacantSlotWithoutATraceIsFound() throws Exception {
     PlantedBug.of(
             "a returning disk gets no traces in vacant slots",
-            "core/array/internal/metadata/SlotStorage",
+            "core/array/internal/metadata/BitmapSlotStorage",
             "vacant, traces[number]",
-            "vacant, Trace.NONE")
+            "vacant, WriteTraceCounter.NONE")
         .assertFoundBy(
             "core.array.internal.management.ReAddContentsTest#aVacantSlotDoesNotMakeADiskLookLikeASnapshot",
             "copied chunks");
@@ -125,19 +125,21 @@ class PlantedStopBugsTest {
   void anIgnoredLeaseVersionIsFound() throws Exception {
     PlantedBug.of(
             "a renewal that was missed during a reconnection is ignored",
-            "dlm/member/LeaseVersions",
+            "dlm/member/LeaseVersionTracker",
             "&& previous.version() == version",
             "")
-        .assertFoundBy("dlm.member.LeaseVersionsTest#aMissedRenewalRestartsTheWait", "lease age");
+        .assertFoundBy(
+            "dlm.member.LeaseVersionTrackerTest#aMissedRenewalRestartsTheWait", "lease age");
   }
 
   @Test
   void anUnverifiedLeaseVersionIsFound() throws Exception {
     PlantedBug.of(
             "a lease keeps its age across a reconnection without being read",
-            "dlm/member/LeaseVersions",
+            "dlm/member/LeaseVersionTracker",
             "current.clear();",
             "")
-        .assertFoundBy("dlm.member.LeaseVersionsTest#aDeletedEntryProvesNothing", "lease age");
+        .assertFoundBy(
+            "dlm.member.LeaseVersionTrackerTest#aDeletedEntryProvesNothing", "lease age");
   }
 }

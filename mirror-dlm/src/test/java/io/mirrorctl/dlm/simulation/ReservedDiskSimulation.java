@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.ReservationFencedDisk;
 import io.mirrorctl.core.block.ReservationKey;
-import io.mirrorctl.core.block.ReservedDisk;
 import io.mirrorctl.core.block.SharedLun;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -125,7 +125,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
     private SimulatedNode process;
     private Env env;
     private Id self;
-    private ReservedDisk disk;
+    private ReservationFencedDisk disk;
     private boolean leaves;
 
     Host(int number) {
@@ -186,8 +186,8 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
         }
         self = id;
         leaves = false;
-        try (ReservedDisk opened =
-            ReservedDisk.of(
+        try (ReservationFencedDisk opened =
+            ReservationFencedDisk.of(
                 lun.path("h" + number, process::inProcess),
                 ReservationKey.of(CLUSTER, number, id.incarnation()),
                 env)) {
@@ -205,7 +205,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
       }
     }
 
-    private void use(ReservedDisk opened, Id id) throws IOException {
+    private void use(ReservationFencedDisk opened, Id id) throws IOException {
       fenceAllGone(opened, id);
       disk = opened;
       while (isMember(id) && !(leaves && !calm)) {
@@ -216,7 +216,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
       }
     }
 
-    private void fenceAllGone(ReservedDisk opened, Id id) throws IOException {
+    private void fenceAllGone(ReservationFencedDisk opened, Id id) throws IOException {
       Map<Integer, Long> gone = new HashMap<>();
       for (int node = 1; node <= nodes; node++) {
         Id member = members.get(node);
@@ -237,7 +237,7 @@ public final class ReservedDiskSimulation implements BiFunction<String, Long, St
 
     /** Fences a dead node. All survivors do this concurrently. */
     private void fence(Id dead) {
-      ReservedDisk own = disk;
+      ReservationFencedDisk own = disk;
       Id id = self;
       if (own == null || process.isKilled()) {
         return;

@@ -37,23 +37,23 @@ class ReservedDiskSimulationTest {
   static List<PlantedBug> bugs() {
     return List.of(
         bug(
-            "a dead node is put out, and what it had sent goes on",
+            "a dead node is preempted without aborting its in-flight commands",
             "DiskReservations",
             "\"preempting on\", PREEMPT_ABORT,",
             "\"preempting on\", PREEMPT,"),
         bug(
-            "all lives of a node have one key",
+            "all incarnations of a node share one reservation key",
             "ReservationKey",
             "| (busy ? BUSY : 0) | incarnation;",
             "| (busy ? BUSY : 0);"),
         bug(
-            "the reservation is one node's, and ends with it",
+            "the reservation belongs to one node and ends with its registration",
             "DiskReservations",
             "WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;",
             "WRITE_EXCLUSIVE_ALL_REGISTRANTS = 3;"),
         bug(
-            "nobody reserves the disk",
-            "ReservedDisk",
+            "no node reserves the disk",
+            "ReservationFencedDisk",
             "checkRegistered(reservations.reserve(own.number())); reserved = true;",
             "reserved = true;"));
   }

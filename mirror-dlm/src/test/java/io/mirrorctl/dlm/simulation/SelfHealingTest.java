@@ -46,29 +46,31 @@ class SelfHealingTest {
   private SimulatedDiskServers servers;
 
   private void begin(long seed) throws IOException {
-    Profile base = Profile.find("unattended").orElseThrow();
+    SimulationProfile base = SimulationProfile.find("unattended").orElseThrow();
     var profile =
-        new Profile(
+        new SimulationProfile(
             "unattended-remote",
             ImmutableList.of(
-                Fault.OUTAGE,
-                Fault.CUT_WAY,
-                Fault.KILL,
-                Fault.PAUSE,
-                Fault.EXPIRE,
-                Fault.NO_SERVERS,
-                Fault.LEAVE,
-                Fault.POWER_CUT),
+                SimulatedFaultType.OUTAGE,
+                SimulatedFaultType.CUT_WAY,
+                SimulatedFaultType.KILL,
+                SimulatedFaultType.PAUSE,
+                SimulatedFaultType.EXPIRE,
+                SimulatedFaultType.NO_SERVERS,
+                SimulatedFaultType.LEAVE,
+                SimulatedFaultType.POWER_CUT),
             base.moments(),
             base.load(),
             base.pace(),
             base.isNew(),
             base.startsRequests());
     simulation = new Simulation(seed);
-    world = new SimulatedCluster(profile, simulation, RunTrace.hashOnly(simulation));
+    world = new SimulatedCluster(profile, simulation, SimulationEventTrace.hashOnly(simulation));
     servers = new SimulatedDiskServers(world);
     world.begin();
-    assertThat(simulation.runUntil(() -> world.hosts().stream().allMatch(Host::hasServed), LIMIT))
+    assertThat(
+            simulation.runUntil(
+                () -> world.hosts().stream().allMatch(SimulatedHost::hasServed), LIMIT))
         .isTrue();
     simulation.run(Duration.ofSeconds(2)); // The nodes agree on the automatic re-add.
   }
@@ -92,7 +94,7 @@ class SelfHealingTest {
     for (int i = 0; i < 4; i++) {
       int number =
           simulation.random().nextInt(Math.min(world.hosts().size(), world.disks().size()));
-      Host host = world.hosts().get(number);
+      SimulatedHost host = world.hosts().get(number);
       SharedDisk disk = world.disks().get(number);
       if (simulation.random().nextBoolean()) {
         announceShutdown(disk);
@@ -160,7 +162,7 @@ class SelfHealingTest {
     world.end();
   }
 
-  private void strike(SecondFailure failure, Host initiator, SharedDisk target) {
+  private void strike(SecondFailure failure, SimulatedHost initiator, SharedDisk target) {
     switch (failure) {
       case INITIATOR_DIES -> initiator.crash();
       case PEER_DIES ->

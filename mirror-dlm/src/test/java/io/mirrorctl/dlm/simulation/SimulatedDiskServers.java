@@ -10,7 +10,7 @@ import java.util.stream.Stream;
 
 /** Stops and starts the disk servers of a simulated cluster. */
 record SimulatedDiskServers(SimulatedCluster world) {
-  private static Stream<ShutdownListener> listeners(Host host, SharedDisk member) {
+  private static Stream<ShutdownListener> listeners(SimulatedHost host, SharedDisk member) {
     return host.life().stream()
         .flatMap(life -> member.pathsOf(life).stream())
         .flatMap(path -> path.shutdownListener().stream());
@@ -19,7 +19,7 @@ record SimulatedDiskServers(SimulatedCluster world) {
   /** Announces a shutdown to every node once, and returns their votes. */
   Set<Vote> announce(List<SharedDisk> disks) {
     Set<Vote> votes = EnumSet.noneOf(Vote.class);
-    for (Host host : world.hosts()) {
+    for (SimulatedHost host : world.hosts()) {
       host.life()
           .ifPresent(life -> {
             var _ =
@@ -35,8 +35,8 @@ record SimulatedDiskServers(SimulatedCluster world) {
     return votes;
   }
 
-  void disconnect(List<Host> hosts, SharedDisk member) {
-    for (Host host : hosts) {
+  void disconnect(List<SimulatedHost> hosts, SharedDisk member) {
+    for (SimulatedHost host : hosts) {
       host.ways().clog(member);
       host.ways().detectDisconnection(member);
       listeners(host, member).forEach(ShutdownListener::ended);

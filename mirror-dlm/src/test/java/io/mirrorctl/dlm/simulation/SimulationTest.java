@@ -22,7 +22,7 @@ class SimulationTest {
 
   private final long seed = new SplittableRandom().nextLong();
   private final Simulation simulation = new Simulation(seed);
-  private final MemoryServers servers = new MemoryServers(simulation);
+  private final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
   private final SimulatedNode node = simulation.node("n");
 
   private static StoreOp.Create create(String path, StoreOp.Lifetime life) {
@@ -32,12 +32,12 @@ class SimulationTest {
   /** Returns the events of three nodes that watch each other and are disconnected and paused. */
   private static List<String> trace(long seed) {
     var simulation = new Simulation(seed);
-    var servers = new MemoryServers(simulation);
+    var servers = new SimulatedZooKeeper(simulation);
     var trace = new ArrayList<String>();
     servers.onCommit(done -> trace.add(simulation + " " + done));
     for (String name : List.of("a", "b", "c")) {
       SimulatedNode node = simulation.node(name);
-      MemoryStore store = servers.connect(node, TIMEOUT);
+      SimulatedStoreClient store = servers.connect(node, TIMEOUT);
       store.onSession(event -> trace.add(simulation + " " + name + " " + event));
       var _ =
           store.watch(
@@ -129,7 +129,7 @@ class SimulationTest {
 
   @Test
   void aNodePausedBeyondItsTimeoutLosesItsSessionAndNoticesWhenItResumes() {
-    MemoryStore store = servers.connect(node, TIMEOUT);
+    SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     var events = new ArrayList<SessionEvent>();
     store.onSession(events::add);
     var _ = store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)));
@@ -145,7 +145,7 @@ class SimulationTest {
 
   @Test
   void theSessionOfAStalledNodeSurvives() {
-    MemoryStore store = servers.connect(node, TIMEOUT);
+    SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     var answered = new ArrayList<CommitResult>();
     node.stall();
     var _ =
@@ -163,7 +163,7 @@ class SimulationTest {
   @Test
   void theEphemeralEntriesOfAKilledNodeAreDeletedWhenItsSessionExpires() {
     servers.patient();
-    MemoryStore store = servers.connect(node, TIMEOUT);
+    SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     var _ = store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)));
     simulation.run(Duration.ofSeconds(1));
     node.kill();
@@ -175,7 +175,7 @@ class SimulationTest {
 
   @Test
   void noSessionEndsWhileTheServersAreDownUnlessItsOwnerAbandonsIt() {
-    MemoryStore store = servers.connect(node, TIMEOUT);
+    SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     var events = new ArrayList<SessionEvent>();
     store.onSession(events::add);
     simulation.run(Duration.ofSeconds(1));
@@ -190,11 +190,11 @@ class SimulationTest {
   @Test
   void aCommitMayBeAppliedAfterItsOwnerSawTheConnectionLost() {
     servers.patient();
-    MemoryStore store = servers.connect(node, TIMEOUT);
+    SimulatedStoreClient store = servers.connect(node, TIMEOUT);
     boolean late = false;
     for (int i = 0; i < 20; i++) {
       String path = "/n" + i;
-      store.loseAnswer(1, MemoryStore.Fate.DONE_LATE);
+      store.loseAnswer(1, SimulatedStoreClient.Fate.DONE_LATE);
       CompletableFuture<Throwable> failure =
           store.commit(List.of(create(path, StoreOp.Lifetime.PERSISTENT))).handle((_, e) -> e);
       assertThat(simulation.runUntil(failure::isDone, TIMEOUT)).isTrue();

@@ -16,13 +16,13 @@ class SystemSimulationTest {
   private static final int SEEDS = 700;
 
   private static RunResult run(long seed) {
-    return SystemSimulation.run(Profile.of(seed), seed);
+    return SystemSimulation.run(SimulationProfile.of(seed), seed);
   }
 
   @Test
   void nothingIsLost() {
     // Consecutive seeds select consecutive profiles, so each profile runs at least once.
-    int runs = Math.max(Profile.ALL.size(), Seeds.count(SEEDS));
+    int runs = Math.max(SimulationProfile.ALL.size(), Seeds.count(SEEDS));
     nothingIsLost(Seeds.first() + 1, Seeds.first() + runs);
   }
 

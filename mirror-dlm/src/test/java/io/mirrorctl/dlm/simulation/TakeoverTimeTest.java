@@ -17,7 +17,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 /** Tests how long it takes, in virtual time, until another node takes over a dead node's bitmap. */
 @ExtendWith(SuppressLogging.class)
 class TakeoverTimeTest {
-  private static final Duration SESSION = Host.SETTINGS.heartbeat().sessionTimeout();
+  private static final Duration SESSION = SimulatedHost.SETTINGS.heartbeat().sessionTimeout();
 
   private static void await(Simulation simulation, BooleanSupplier condition) {
     assertThat(simulation.runUntil(condition, Duration.ofMinutes(1))).isTrue();
@@ -33,11 +33,13 @@ class TakeoverTimeTest {
     var simulation = new Simulation(seed);
     var world =
         new SimulatedCluster(
-            Profile.find("nodes").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
+            SimulationProfile.find("nodes").orElseThrow(),
+            simulation,
+            SimulationEventTrace.hashOnly(simulation));
     world.begin();
-    List<Host> survivors = world.hosts().subList(1, world.hosts().size());
-    Host victim = world.hosts().getFirst();
-    await(simulation, () -> world.hosts().stream().allMatch(Host::hasServed));
+    List<SimulatedHost> survivors = world.hosts().subList(1, world.hosts().size());
+    SimulatedHost victim = world.hosts().getFirst();
+    await(simulation, () -> world.hosts().stream().allMatch(SimulatedHost::hasServed));
     // The node dies at a random point between two lease renewals.
     simulation.run(Duration.ofMillis(simulation.random().nextInt(1000)));
     int slot = victim.array().orElseThrow().slot();
@@ -49,7 +51,7 @@ class TakeoverTimeTest {
     assertThat(simulation.time().minus(killed)).isLessThan(SESSION.multipliedBy(2));
   }
 
-  private static boolean isFree(int slot, Host by) {
+  private static boolean isFree(int slot, SimulatedHost by) {
     return by.array().orElseThrow().lockspace().view().slots().get(slot) instanceof SlotState.Free;
   }
 }

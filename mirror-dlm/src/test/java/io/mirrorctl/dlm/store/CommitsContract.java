@@ -33,10 +33,10 @@ abstract class CommitsContract extends StorePeers {
   void anEntryBeginsAtVersionZeroAndRisesByOne() {
     Peer a = peer();
     done(a, create("/a"));
-    assertThat(entry(a, "/a")).isEqualTo(new Entry(ONE, 0, 0));
+    assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(ONE, 0, 0));
     done(a, new Put("/a", TWO, 0));
     done(a, new Put("/a", TWO, 1));
-    assertThat(entry(a, "/a")).isEqualTo(new Entry(TWO, 2, 0));
+    assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(TWO, 2, 0));
   }
 
   @Test
@@ -109,7 +109,7 @@ abstract class CommitsContract extends StorePeers {
         .isEqualTo(new Refused(2, Reason.EXISTS));
     assertThat(refused(a, fine, create("/x/y"))).isEqualTo(new Refused(1, Reason.NO_ENTRY));
     assertThat(refused(a, fine, create("/e/y"))).isEqualTo(new Refused(1, Reason.PARENT_EPHEMERAL));
-    assertThat(entry(a, "/a")).isEqualTo(new Entry(ONE, 0, 0));
+    assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(ONE, 0, 0));
     assertThat(answer(a.store().children("/"))).containsExactlyInAnyOrder("a", "e");
   }
 
@@ -124,7 +124,7 @@ abstract class CommitsContract extends StorePeers {
         new Check("/a", 1),
         new Delete("/a/b", 0),
         create("/a/b"));
-    assertThat(entry(a, "/a")).isEqualTo(new Entry(TWO, 1, 0));
+    assertThat(entry(a, "/a")).isEqualTo(new StoreEntry(TWO, 1, 0));
     done(a, new Delete("/a/b", 0), new Delete("/a", 1));
     assertThat(answer(a.store().children("/"))).isEmpty();
   }
@@ -186,7 +186,7 @@ abstract class CommitsContract extends StorePeers {
   void aSessionReadsItsOwnCommitsWithoutWaitingForTheirResponses() {
     Peer a = peer();
     done(a, create("/n"));
-    var reads = new ArrayList<CompletableFuture<Optional<Entry>>>();
+    var reads = new ArrayList<CompletableFuture<Optional<StoreEntry>>>();
     for (int i = 0; i < 50; i++) {
       var _ = a.store().commit(List.of(new Put("/n", ONE, i)));
       reads.add(a.store().read("/n"));

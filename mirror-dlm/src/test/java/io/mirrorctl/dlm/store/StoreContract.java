@@ -65,14 +65,15 @@ public abstract class StoreContract extends WatchesContract {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/n"));
-    List<Change> told = watch(a, "/n", WatchDepth.ENTRY);
+    List<StoreChangeEvent> told = watch(a, "/n", WatchDepth.ENTRY);
     List<SessionEvent> events = events(a);
     a.cut();
     assertThat(until(() -> events.contains(SessionEvent.SUSPENDED))).isTrue();
-    CompletableFuture<Optional<Entry>> read = a.store().read("/n");
+    CompletableFuture<Optional<StoreEntry>> read = a.store().read("/n");
     CompletableFuture<List<String>> children = a.store().children("/");
-    var lateChanges = new CopyOnWriteArrayList<Change>();
-    CompletableFuture<Watch> watch = a.store().watch("/n", WatchDepth.SUBTREE, lateChanges::add);
+    var lateChanges = new CopyOnWriteArrayList<StoreChangeEvent>();
+    CompletableFuture<StoreWatch> watch =
+        a.store().watch("/n", WatchDepth.SUBTREE, lateChanges::add);
     assertThat(failure(a.store().commit(List.of(new Put("/n", TWO, 0)))))
         .isInstanceOf(OutcomeUnknownException.class);
     done(b, new Put("/n", TWO, 0));
@@ -84,8 +85,9 @@ public abstract class StoreContract extends WatchesContract {
     assertThat(told).isEmpty();
     done(b, new Put("/n", TWO, 1));
     catchUp(a);
-    assertThat(told).containsExactly(new Change("/n", Change.Kind.CHANGED));
-    assertThat(lateChanges).containsExactly(new Change("/n", Change.Kind.CHANGED));
+    assertThat(told).containsExactly(new StoreChangeEvent("/n", StoreChangeEvent.Kind.CHANGED));
+    assertThat(lateChanges)
+        .containsExactly(new StoreChangeEvent("/n", StoreChangeEvent.Kind.CHANGED));
     assertThat(entry(b, "/mine").session()).isEqualTo(a.store().sessionId());
   }
 
@@ -94,7 +96,7 @@ public abstract class StoreContract extends WatchesContract {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));
-    var reads = new CopyOnWriteArrayList<CompletableFuture<Optional<Entry>>>();
+    var reads = new CopyOnWriteArrayList<CompletableFuture<Optional<StoreEntry>>>();
     List<SessionEvent> events = events(a);
     a.store()
         .onSession(event -> {
@@ -135,13 +137,13 @@ public abstract class StoreContract extends WatchesContract {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/n"));
-    List<Change> told = watch(a, "/n", WatchDepth.ENTRY);
-    List<Change> seen = watch(b, "/mine", WatchDepth.ENTRY);
+    List<StoreChangeEvent> told = watch(a, "/n", WatchDepth.ENTRY);
+    List<StoreChangeEvent> seen = watch(b, "/mine", WatchDepth.ENTRY);
     List<SessionEvent> events = events(a);
     a.cut();
     assertThat(until(() -> events.contains(SessionEvent.SUSPENDED))).isTrue();
-    CompletableFuture<Optional<Entry>> read = a.store().read("/n");
-    CompletableFuture<Watch> watch = a.store().watch("/n", WatchDepth.ENTRY, _ -> {});
+    CompletableFuture<Optional<StoreEntry>> read = a.store().read("/n");
+    CompletableFuture<StoreWatch> watch = a.store().watch("/n", WatchDepth.ENTRY, _ -> {});
     a.expire();
     a.restore();
     assertThat(failure(read)).isInstanceOf(SessionLostException.class);
@@ -155,7 +157,7 @@ public abstract class StoreContract extends WatchesContract {
         .isInstanceOf(SessionLostException.class);
     done(b, new Put("/n", TWO, 0));
     assertThat(until(() -> !seen.isEmpty())).isTrue();
-    assertThat(seen).containsExactly(new Change("/mine", Change.Kind.DELETED));
+    assertThat(seen).containsExactly(new StoreChangeEvent("/mine", StoreChangeEvent.Kind.DELETED));
     assertThat(answer(b.store().read("/x"))).isEmpty();
     assertThat(told).isEmpty();
     assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.LOST);
@@ -187,12 +189,12 @@ public abstract class StoreContract extends WatchesContract {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/kept"));
-    List<Change> seen = watch(b, "/", WatchDepth.SUBTREE);
-    List<Change> told = watch(a, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> seen = watch(b, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
     List<SessionEvent> events = events(a);
     a.store().close();
     assertThat(until(() -> !seen.isEmpty())).isTrue();
-    assertThat(seen).containsExactly(new Change("/mine", Change.Kind.DELETED));
+    assertThat(seen).containsExactly(new StoreChangeEvent("/mine", StoreChangeEvent.Kind.DELETED));
     assertThat(failure(a.store().read("/kept"))).isInstanceOf(SessionLostException.class);
     assertThat(answer(b.store().read("/kept"))).isPresent();
     a.store().close();

@@ -83,7 +83,7 @@ public abstract class StorePeers {
     return (Refused) result;
   }
 
-  final Entry entry(Peer peer, String path) {
+  final StoreEntry entry(Peer peer, String path) {
     return answer(peer.store().read(path)).orElseThrow();
   }
 
@@ -95,9 +95,9 @@ public abstract class StorePeers {
     return new Create(path, ONE, Lifetime.EPHEMERAL);
   }
 
-  final List<Change> watch(Peer peer, String path, WatchDepth depth) {
+  final List<StoreChangeEvent> watch(Peer peer, String path, WatchDepth depth) {
     catchUp(peer);
-    var changes = new CopyOnWriteArrayList<Change>();
+    var changes = new CopyOnWriteArrayList<StoreChangeEvent>();
     answer(peer.store().watch(path, depth, changes::add));
     return changes;
   }

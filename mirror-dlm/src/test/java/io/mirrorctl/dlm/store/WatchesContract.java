@@ -45,7 +45,7 @@ abstract class WatchesContract extends CommitsContract {
     Peer b = peer();
     done(b, create("/n"));
     for (int i = 0; i < 20; i++) {
-      List<Change> told = watch(b, "/n", WatchDepth.ENTRY);
+      List<StoreChangeEvent> told = watch(b, "/n", WatchDepth.ENTRY);
       done(a, new Put("/n", ONE, i));
       var behind = new ArrayList<Integer>();
       StoreOp op = i % 2 == 0 ? new Check("/n", i + 1) : new Check("/n", i);
@@ -57,24 +57,24 @@ abstract class WatchesContract extends CommitsContract {
   @Test
   void theChangesOfASessionsOwnCommitAreReportedInOrderBeforeItsResponse() {
     Peer a = peer();
-    List<Change> told = watch(a, "/", WatchDepth.SUBTREE);
-    var before = new CopyOnWriteArrayList<Change>();
+    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
+    var before = new CopyOnWriteArrayList<StoreChangeEvent>();
     answer(
         a.store()
             .commit(List.of(create("/a"), create("/a/b"), new Put("/a", TWO, 0)))
             .thenAccept(_ -> before.addAll(told)));
     assertThat(before)
         .containsExactly(
-            new Change("/a", Change.Kind.CREATED),
-            new Change("/a/b", Change.Kind.CREATED),
-            new Change("/a", Change.Kind.CHANGED));
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a/b", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CHANGED));
   }
 
   @Test
   void anEntryWatchReportsEveryChangeOfOnlyThatEntry() {
     Peer a = peer();
     Peer b = peer();
-    List<Change> told = watch(b, "/a", WatchDepth.ENTRY);
+    List<StoreChangeEvent> told = watch(b, "/a", WatchDepth.ENTRY);
     done(a, create("/a"));
     done(a, create("/a/b"), create("/ab"));
     done(a, new Put("/a", TWO, 0), new Put("/a/b", TWO, 0));
@@ -84,36 +84,36 @@ abstract class WatchesContract extends CommitsContract {
     catchUp(b);
     assertThat(told)
         .containsExactly(
-            new Change("/a", Change.Kind.CREATED),
-            new Change("/a", Change.Kind.CHANGED),
-            new Change("/a", Change.Kind.CHANGED),
-            new Change("/a", Change.Kind.DELETED),
-            new Change("/a", Change.Kind.CREATED));
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CHANGED),
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CHANGED),
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.DELETED),
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED));
   }
 
   @Test
   void aSubtreeWatchReportsAllDescendantsAndNoSibling() {
     Peer a = peer();
     Peer b = peer();
-    List<Change> told = watch(b, "/a", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> told = watch(b, "/a", WatchDepth.SUBTREE);
     done(a, create("/a"), create("/ab"), create("/a/b"), create("/a/b/c"));
     done(a, new Put("/a/b/c", TWO, 0), new Put("/ab", TWO, 0));
     done(a, new Delete("/a/b/c", 1));
     catchUp(b);
     assertThat(told)
         .containsExactly(
-            new Change("/a", Change.Kind.CREATED),
-            new Change("/a/b", Change.Kind.CREATED),
-            new Change("/a/b/c", Change.Kind.CREATED),
-            new Change("/a/b/c", Change.Kind.CHANGED),
-            new Change("/a/b/c", Change.Kind.DELETED));
+            new StoreChangeEvent("/a", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a/b", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a/b/c", StoreChangeEvent.Kind.CREATED),
+            new StoreChangeEvent("/a/b/c", StoreChangeEvent.Kind.CHANGED),
+            new StoreChangeEvent("/a/b/c", StoreChangeEvent.Kind.DELETED));
   }
 
   @Test
   void aCheckTriggersNoWatch() {
     Peer a = peer();
     done(a, create("/a"));
-    List<Change> told = watch(a, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> told = watch(a, "/", WatchDepth.SUBTREE);
     done(a, new Check("/a", 0));
     refused(a, new Put("/a", TWO, 0), new Check("/a", 7));
     assertThat(told).isEmpty();
@@ -123,12 +123,12 @@ abstract class WatchesContract extends CommitsContract {
   void eachWatchOfOnePathIsNotifiedUntilItIsClosed() {
     Peer a = peer();
     done(a, create("/a"));
-    var first = new CopyOnWriteArrayList<Change>();
-    var second = new CopyOnWriteArrayList<Change>();
-    Watch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, first::add));
+    var first = new CopyOnWriteArrayList<StoreChangeEvent>();
+    var second = new CopyOnWriteArrayList<StoreChangeEvent>();
+    StoreWatch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, first::add));
     answer(a.store().watch("/a", WatchDepth.ENTRY, second::add));
-    List<Change> subtree = watch(a, "/a", WatchDepth.SUBTREE);
-    List<Change> above = watch(a, "/", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> subtree = watch(a, "/a", WatchDepth.SUBTREE);
+    List<StoreChangeEvent> above = watch(a, "/", WatchDepth.SUBTREE);
     done(a, new Put("/a", TWO, 0));
     watch.close();
     done(a, new Put("/a", TWO, 1));
@@ -143,8 +143,8 @@ abstract class WatchesContract extends CommitsContract {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));
-    var told = new CopyOnWriteArrayList<Change>();
-    var watch = new CompletableFuture<Watch>();
+    var told = new CopyOnWriteArrayList<StoreChangeEvent>();
+    var watch = new CompletableFuture<StoreWatch>();
     answer(
         b.store()
             .watch(
@@ -169,8 +169,8 @@ abstract class WatchesContract extends CommitsContract {
     Peer a = peer();
     done(a, create("/a"));
     for (int i = 0; i < 10; i++) {
-      var told = new CopyOnWriteArrayList<Change>();
-      Watch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, told::add));
+      var told = new CopyOnWriteArrayList<StoreChangeEvent>();
+      StoreWatch watch = answer(a.store().watch("/a", WatchDepth.ENTRY, told::add));
       done(a, new Put("/a", TWO, i));
       watch.close();
       assertThat(told).hasSize(1);

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -32,7 +32,7 @@ public final class ChildJvm implements AutoCloseable {
           Thread.ofPlatform().name("child-spawner").daemon(true).factory());
 
   private static final Set<Process> CHILDREN = ConcurrentHashMap.newKeySet();
-  private static final long END_SECONDS = GiveUp.SECONDS;
+  private static final long END_SECONDS = TestTimeout.SECONDS;
 
   static {
     Runtime.getRuntime()

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
@@ -33,7 +33,7 @@ class ChildJvmTest {
       ProcessHandle child = ProcessHandle.of(pid).orElseThrow();
       assertThat(child.isAlive()).isTrue();
       parent.kill();
-      await().atMost(GiveUp.AFTER).until(() -> !child.isAlive());
+      await().atMost(TestTimeout.AFTER).until(() -> !child.isAlive());
     }
   }
 }

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreException;
@@ -45,7 +45,7 @@ class EmbeddedZooKeeperTest {
   }
 
   private static CommitResult commit(ZooKeeperStore store, StoreOp... ops) {
-    return store.commit(List.of(ops)).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    return store.commit(List.of(ops)).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
   private static StoreOp.Create create(String path) {

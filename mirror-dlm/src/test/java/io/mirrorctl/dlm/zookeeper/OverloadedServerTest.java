@@ -3,12 +3,12 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -63,7 +63,7 @@ class OverloadedServerTest {
   }
 
   private static <T> CompletableFuture<T> answered(CompletableFuture<T> asked) {
-    return asked.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS);
+    return asked.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 
   private CompletableFuture<CommitResult> create(String path) {
@@ -76,7 +76,7 @@ class OverloadedServerTest {
   void readsAreRetried() {
     assertThat(answered(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);
     overload();
-    List<CompletableFuture<Optional<Entry>>> reads = new ArrayList<>();
+    List<CompletableFuture<Optional<StoreEntry>>> reads = new ArrayList<>();
     for (int i = 0; i < BURST; i++) {
       var _ = create("/n" + i); // These writes make the reads wait.
       reads.add(store.read("/there"));
@@ -96,8 +96,10 @@ class OverloadedServerTest {
       commits.put("/n" + i, create("/n" + i));
     }
 
-    assertThat(events.poll(GiveUp.SECONDS, TimeUnit.SECONDS)).isEqualTo(SessionEvent.SUSPENDED);
-    assertThat(events.poll(GiveUp.SECONDS, TimeUnit.SECONDS)).isEqualTo(SessionEvent.RECONNECTED);
+    assertThat(events.poll(TestTimeout.SECONDS, TimeUnit.SECONDS))
+        .isEqualTo(SessionEvent.SUSPENDED);
+    assertThat(events.poll(TestTimeout.SECONDS, TimeUnit.SECONDS))
+        .isEqualTo(SessionEvent.RECONNECTED);
 
     int unknown = 0;
     for (var commit : commits.entrySet()) {
@@ -112,7 +114,7 @@ class OverloadedServerTest {
     assertThat(unknown).isPositive();
     relieve();
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> answered(create("/after")).handle((_, e) -> e).join() == null);
   }
 }

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -80,7 +80,7 @@ class ReplacedServersTest {
   }
 
   private static CommitResult commit(ZooKeeperStore store, StoreOp op) {
-    return store.commit(List.of(op)).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    return store.commit(List.of(op)).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
   @Test
@@ -94,34 +94,39 @@ class ReplacedServersTest {
             .withSessionTimeout(Duration.ofSeconds(10));
     ZooKeeperStore store = sessions.connect(options);
     commit(store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
-    await().atMost(GiveUp.AFTER).until(() -> EnsembleServers.isKnown(old.connectString()));
+    await().atMost(TestTimeout.AFTER).until(() -> EnsembleServers.isKnown(old.connectString()));
 
     start(young, List.of(old, young));
     try (var administrator =
-        new ZooKeeperAdmin(old.connectString(), (int) GiveUp.AFTER.toMillis(), _ -> {})) {
+        new ZooKeeperAdmin(old.connectString(), (int) TestTimeout.AFTER.toMillis(), _ -> {})) {
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .ignoreExceptionsInstanceOf(KeeperException.class)
           .until(() -> change(administrator, young.line, null));
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> EnsembleServers.of(old.connectString()).contains(young.connectString()));
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .ignoreExceptionsInstanceOf(KeeperException.class)
           .until(() -> change(administrator, null, "1"));
     }
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() -> EnsembleServers.of(old.connectString()).equals(young.connectString()));
     first.kill();
 
     await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(() ->
-            store.read("/mine").orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join().isPresent());
+            store
+                .read("/mine")
+                .orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS)
+                .join()
+                .isPresent());
     ZooKeeperStore next = sessions.connect(options);
-    assertThat(next.read("/mine").orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join()).isPresent();
+    assertThat(next.read("/mine").orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
+        .isPresent();
   }
 
   @Test
@@ -130,8 +135,9 @@ class ReplacedServersTest {
     Server server = Server.plan(1, "127.0.0.1");
     start(server, List.of(server));
     try (var way = new TcpProxy(server.connectString());
-        var session = new ZooKeeper(way.connectString(), (int) GiveUp.AFTER.toMillis(), _ -> {})) {
-      await().atMost(GiveUp.AFTER).until(() -> session.getState().isConnected());
+        var session =
+            new ZooKeeper(way.connectString(), (int) TestTimeout.AFTER.toMillis(), _ -> {})) {
+      await().atMost(TestTimeout.AFTER).until(() -> session.getState().isConnected());
       var options = ZooKeeperOptions.of(way.connectString(), "/asked");
       var servers =
           new EnsembleServers(
@@ -141,7 +147,7 @@ class ReplacedServersTest {
               new EnsembleDiagnosis(options, session.getClientConfig()));
       way.loseNextAnswer();
       servers.follow();
-      await().atMost(GiveUp.AFTER).until(() -> EnsembleServers.isKnown(way.connectString()));
+      await().atMost(TestTimeout.AFTER).until(() -> EnsembleServers.isKnown(way.connectString()));
     }
   }
 

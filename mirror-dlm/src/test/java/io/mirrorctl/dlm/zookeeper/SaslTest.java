@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -47,7 +47,7 @@ class SaslTest {
   private void assertRefused(ZooKeeperOptions options, String why) {
     assertThatThrownBy(() ->
             ZooKeeperStore.connect(options, sessions.loop("refused"))
-                .orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS)
+                .orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS)
                 .join())
         .hasCauseInstanceOf(StoreException.class)
         .hasMessageContaining(why);
@@ -61,7 +61,8 @@ class SaslTest {
             List.of("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
             List.of("-D%s=%s".formatted(JAAS, jaas("Server", "user_mirror=\"a long secret\""))))) {
       var nobody =
-          ZooKeeperOptions.of(server.connectString(), "/sasl").withConnectTimeout(GiveUp.AFTER);
+          ZooKeeperOptions.of(server.connectString(), "/sasl")
+              .withConnectTimeout(TestTimeout.AFTER);
       logInWith(Path.of("../packaging/examples/zookeeper-jaas.conf"));
       ZooKeeperStore store = sessions.connect(nobody.withSasl());
 

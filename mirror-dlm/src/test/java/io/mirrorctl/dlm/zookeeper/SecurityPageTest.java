@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -37,7 +37,7 @@ class SecurityPageTest {
   /** This host's name and file locations differ from those on the page. */
   @BeforeAll
   static void makeCertificates() throws Exception {
-    HostNeeds.requirePrograms("sh", "openssl");
+    HostPrerequisites.requirePrograms("sh", "openssl");
     page =
         Files.readString(PAGE)
             .replace("zk1", "localhost")

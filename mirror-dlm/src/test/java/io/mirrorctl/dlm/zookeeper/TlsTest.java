@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreException;
@@ -24,7 +24,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests a server that accepts only TLS and requires a client certificate. */
 class TlsTest {
   private static final Duration GIVE_UP = Duration.ofSeconds(2);
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
 
   @TempDir static Path directory;
   private static TlsFiles files;

@@ -4,10 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.EntryVersions;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
-import io.mirrorctl.dlm.store.Versions;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.file.Path;
@@ -66,14 +66,14 @@ class VersionOverflowTest {
         .isInstanceOf(CommitResult.Committed.class);
     assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("loser"), before)))
         .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
-    assertThat(Versions.next(before)).isEqualTo(after);
+    assertThat(EntryVersions.next(before)).isEqualTo(after);
     assertThat(commit(new StoreOp.Check("/a", after))).isInstanceOf(CommitResult.Committed.class);
-    assertThat(store.read("/a").join()).contains(new Entry(Bytes.utf8("winner"), after, 0));
+    assertThat(store.read("/a").join()).contains(new StoreEntry(Bytes.utf8("winner"), after, 0));
   }
 
   @Test
   void aReadAdvancesAZnodeThatWasLeftAtMinusOne() throws Exception {
     setVersion(-1);
-    assertThat(store.read("/a").join()).contains(new Entry(Bytes.utf8("first"), 0, 0));
+    assertThat(store.read("/a").join()).contains(new StoreEntry(Bytes.utf8("first"), 0, 0));
   }
 }

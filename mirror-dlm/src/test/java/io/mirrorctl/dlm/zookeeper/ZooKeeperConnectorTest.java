@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreException;
@@ -59,13 +59,13 @@ class ZooKeeperConnectorTest {
   }
 
   private ZooKeeperOptions options() {
-    return ZooKeeperOptions.of(server.connectString(), root).withConnectTimeout(GiveUp.AFTER);
+    return ZooKeeperOptions.of(server.connectString(), root).withConnectTimeout(TestTimeout.AFTER);
   }
 
   private String refusal(Kind kind, ZooKeeperOptions options) {
     CompletableFuture<Throwable> failure =
         ZooKeeperStore.connect(options, sessions.loop("refused")).handle((_, e) -> e);
-    Throwable cause = failure.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    Throwable cause = failure.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
     assertThat(cause).isInstanceOf(StoreException.class);
     assertThat(((StoreException) cause).kind()).isEqualTo(kind);
     return cause.getMessage();
@@ -88,7 +88,7 @@ class ZooKeeperConnectorTest {
   }
 
   private static CommitResult commit(ZooKeeperStore store, StoreOp... ops) {
-    return store.commit(List.of(ops)).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+    return store.commit(List.of(ops)).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
   }
 
   private static StoreOp.Create entry(String path) {
@@ -149,7 +149,7 @@ class ZooKeeperConnectorTest {
       stores.add(ZooKeeperStore.connect(deep, sessions.loop("one of many")));
     }
     for (var store : stores) {
-      sessions.also(store.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join());
+      sessions.also(store.orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join());
     }
   }
 
@@ -253,7 +253,8 @@ class ZooKeeperConnectorTest {
             ZooKeeperOptions.of(proxy.connectString(), root).withUser(user("alice:secret")));
     commit(store, entry("/n"));
     proxy.loseNextAnswer();
-    assertThat(store.read("/n").orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join()).isPresent();
+    assertThat(store.read("/n").orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join())
+        .isPresent();
     assertThat(commit(store, new StoreOp.Delete("/n", 0)))
         .isInstanceOf(CommitResult.Committed.class);
   }
@@ -277,7 +278,7 @@ class ZooKeeperConnectorTest {
         StandaloneServer.open(
             data, List.of("enforce.auth.enabled=true", "enforce.auth.schemes=digest"))) {
       var options =
-          ZooKeeperOptions.of(strict.connectString(), root).withConnectTimeout(GiveUp.AFTER);
+          ZooKeeperOptions.of(strict.connectString(), root).withConnectTimeout(TestTimeout.AFTER);
       sessions.connect(options.withUser(user("alice:secret"))).close();
       assertThat(refusal(Kind.USER_REFUSED, options))
           .contains("refuses the session to a client without a user");
@@ -309,7 +310,7 @@ class ZooKeeperConnectorTest {
   void serversThatAreTooOldAreRefusedByName(@TempDir Path data) {
     try (var old = StandaloneServer.of(Path.of(System.getProperty("zookeeper.old.jars")), data)) {
       var options = ZooKeeperOptions.of(old.connectString(), root);
-      assertThat(refusal(Kind.TOO_OLD, options.withConnectTimeout(GiveUp.AFTER)))
+      assertThat(refusal(Kind.TOO_OLD, options.withConnectTimeout(TestTimeout.AFTER)))
           .contains("ZooKeeper is too old, 3.6 or later is required")
           .containsPattern(old.connectString() + ": up and serving now \\(version 3\\.[0-5]\\.");
     }
@@ -328,6 +329,6 @@ class ZooKeeperConnectorTest {
         ZooKeeperStore.connect(
             ZooKeeperOptions.of(proxy.connectString(), root), sessions.loop("unwanted"));
     unwanted.cancel(false);
-    await().atMost(GiveUp.AFTER).until(() -> proxy.connections() > 0 && !proxy.isUsed());
+    await().atMost(TestTimeout.AFTER).until(() -> proxy.connections() > 0 && !proxy.isUsed());
   }
 }

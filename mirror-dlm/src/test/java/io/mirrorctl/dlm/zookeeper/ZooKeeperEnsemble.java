@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.InetAddress;
@@ -26,7 +26,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
   private static final int SIZE = 3;
   private static final int PORTS_EACH = 3;
   private static final Duration TICK = Duration.ofMillis(500);
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final int SOCKET_MILLIS = 1000;
   private static final List<String> OPTIONS =
       List.of(
@@ -74,7 +74,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
   private void configure(int server) {
     List<String> lines = new ArrayList<>();
     lines.add("tickTime=" + tick.toMillis());
-    lines.add("maxSessionTimeout=" + GiveUp.AFTER.toMillis());
+    lines.add("maxSessionTimeout=" + TestTimeout.AFTER.toMillis());
     lines.add("initLimit=20");
     lines.add("syncLimit=5");
     lines.add("dataDir=" + home(server));

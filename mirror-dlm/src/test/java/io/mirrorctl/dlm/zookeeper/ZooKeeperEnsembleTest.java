@@ -3,12 +3,12 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -33,7 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ZooKeeperEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration SESSION = Duration.ofSeconds(10);
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static ZooKeeperEnsemble ensemble;
 
   private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
@@ -96,7 +96,7 @@ class ZooKeeperEnsembleTest {
     ZooKeeperStore writer = connect(ensemble.connectString(ensemble.leader()));
     ZooKeeperStore reader = connect(ensemble.connectString(ensemble.follower()));
     done(writer, create("/n"));
-    var told = new CopyOnWriteArrayList<Change>();
+    var told = new CopyOnWriteArrayList<StoreChangeEvent>();
     answer(reader.commit(List.of(new StoreOp.Check("/n", 0))));
     answer(reader.watch("/n", WatchDepth.ENTRY, told::add));
     var late = new CopyOnWriteArrayList<String>();

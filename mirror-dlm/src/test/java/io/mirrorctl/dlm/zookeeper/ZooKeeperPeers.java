@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StorePeers;
@@ -39,7 +39,7 @@ public final class ZooKeeperPeers implements AutoCloseable {
   public boolean until(BooleanSupplier condition) {
     try {
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .pollDelay(Duration.ZERO)
           .pollInterval(Duration.ofMillis(5))
           .until(condition::getAsBoolean);

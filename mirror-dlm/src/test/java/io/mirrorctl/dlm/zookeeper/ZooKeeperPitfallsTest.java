@@ -5,14 +5,14 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.architecture.Rule;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.nio.file.Path;
@@ -61,7 +61,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class ZooKeeperPitfallsTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Duration TIMEOUT = GiveUp.AFTER;
+  private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static EmbeddedZooKeeper server;
 
   private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
@@ -283,7 +283,7 @@ class ZooKeeperPitfallsTest {
             }));
     done(other, new StoreOp.Put("/n", Bytes.EMPTY, 0));
     assertThat(blocked.await(TIMEOUT.toSeconds(), TimeUnit.SECONDS)).isTrue();
-    var gone = new CopyOnWriteArrayList<Change>();
+    var gone = new CopyOnWriteArrayList<StoreChangeEvent>();
     answer(other.watch("/mine", WatchDepth.ENTRY, gone::add));
     boolean ended = free.await(blocks.sessionTimeout().toSeconds() + 2, TimeUnit.SECONDS);
     free.countDown();

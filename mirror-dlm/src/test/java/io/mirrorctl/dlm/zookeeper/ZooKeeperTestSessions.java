@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Loop;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -37,12 +37,12 @@ public final class ZooKeeperTestSessions implements AutoCloseable {
   /** Opens a session on the given loop. */
   public ZooKeeperStore connect(ZooKeeperOptions options, Loop loop) {
     ZooKeeperStore store =
-        ZooKeeperStore.connect(options.withConnectTimeout(GiveUp.AFTER), loop)
-            .orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS)
+        ZooKeeperStore.connect(options.withConnectTimeout(TestTimeout.AFTER), loop)
+            .orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS)
             .join();
     open.push(() -> {
       store.close();
-      store.closed().orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
+      store.closed().orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
     });
     return store;
   }
@@ -65,7 +65,7 @@ public final class ZooKeeperTestSessions implements AutoCloseable {
       var twin =
           new ZooKeeper(
               servers,
-              (int) GiveUp.AFTER.toMillis(),
+              (int) TestTimeout.AFTER.toMillis(),
               event -> {
                 if (event.getState() == KeeperState.SyncConnected) {
                   connected.countDown();
@@ -73,7 +73,7 @@ public final class ZooKeeperTestSessions implements AutoCloseable {
               },
               store.sessionId(),
               store.session().getSessionPasswd());
-      boolean letIn = connected.await(GiveUp.SECONDS, TimeUnit.SECONDS);
+      boolean letIn = connected.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
       twin.close();
       if (!letIn) {
         throw new AssertionError("the twin of the session was not let in");

@@ -20,7 +20,9 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A benchmark that compares a mirror of two files with a plain file in the same directory. The mirror and the plain file receive the same workloads alternately, in this process and with direct I/O. Other activity on the host therefore slows down both measurements.
+ * A benchmark that compares a mirror of two files with a plain file in the same directory. The
+ * mirror and the plain file receive the same workloads alternately, in this process and with direct
+ * I/O. Other activity on the host therefore slows down both measurements.
  */
 public final class Bench {
   private static final int ROUNDS = 5;

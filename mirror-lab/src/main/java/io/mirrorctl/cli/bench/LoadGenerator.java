@@ -4,7 +4,7 @@ import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -41,7 +41,8 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for completions. A request that takes longer is rare, and another thread waits for it.
+   * How long the calling thread waits for completions. A request that takes longer is rare, and
+   * another thread waits for it.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
@@ -146,7 +147,7 @@ final class LoadGenerator {
 
   private void ended(ByteBuffer data) {
     free.add(data);
-    CompletionBurst.afterwards(wakingUp);
+    IoCompletionGroup.afterwards(wakingUp);
   }
 
   private ByteBuffer awaitFree() {

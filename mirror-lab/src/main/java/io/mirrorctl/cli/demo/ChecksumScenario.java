@@ -17,7 +17,8 @@ import java.util.OptionalLong;
 import java.util.stream.LongStream;
 
 /**
- * The checksum demo. The demo corrupts bytes of one disk, and shows that the client reads the correct data and that the disk is repaired.
+ * The checksum demo. The demo corrupts bytes of one disk, and shows that the client reads the
+ * correct data and that the disk is repaired.
  */
 record ChecksumScenario(DemoInput input, DemoSteps scenes) {
 
@@ -59,7 +60,7 @@ record ChecksumScenario(DemoInput input, DemoSteps scenes) {
   }
 
   private void write(NbdDevice mirror, String sha256) throws IOException {
-    new DemoCopy(input, input.bytes(), scenes.env()).finish(mirror::write);
+    new DemoDataWriter(input, input.bytes(), scenes.env()).finish(mirror::write);
     mirror.flush();
     scenes.step(
         "A client writes %s of %s over NBD (SHA-256 %s).",

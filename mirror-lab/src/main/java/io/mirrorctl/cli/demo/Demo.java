@@ -5,8 +5,8 @@ import com.google.common.io.RecursiveDeleteOption;
 import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.soak.LocalTestServers;
 import io.mirrorctl.cli.soak.MemberFilePair;
-import io.mirrorctl.cli.soak.TrialServers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
@@ -40,7 +40,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
   @FunctionalInterface
   interface Scenario {
     /** Runs the scenario, and returns a machine-readable report of its results. */
-    Report tell(DemoSteps scenes) throws IOException, InterruptedException;
+    Report play(DemoSteps scenes) throws IOException, InterruptedException;
   }
 
   /**
@@ -52,7 +52,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
   Report run(int nodes, Scenario story) throws IOException, InterruptedException {
     Path scratch = Files.createTempDirectory("mirrorctl-demo-");
     Path place = keep.orElse(scratch);
-    var servers = new TrialServers(scratch, JAVA_OPTIONS);
+    var servers = new LocalTestServers(scratch, JAVA_OPTIONS);
     var hook = new ShutdownHook("mirror-demo-cleaner", () -> clean(servers, scratch));
     try {
       createDirectory(place);
@@ -64,7 +64,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
       for (String node : DemoSteps.NODES) {
         checkFree(DemoSteps.log(place, node));
       }
-      return story.tell(new DemoSteps(disks, servers, place, console, Env.system()));
+      return story.play(new DemoSteps(disks, servers, place, console, Env.system()));
     } catch (IOException | RuntimeException | Error e) {
       if (servers.isClosed()) {
         // A signal is terminating this process, so the resulting failures are not reported.
@@ -109,7 +109,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
     }
   }
 
-  private void clean(TrialServers servers, Path scratch) {
+  private void clean(LocalTestServers servers, Path scratch) {
     servers.close();
     try {
       if (Files.exists(scratch)) {

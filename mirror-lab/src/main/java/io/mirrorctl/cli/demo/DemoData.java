@@ -14,7 +14,8 @@ import java.util.HexFormat;
 @FunctionalInterface
 interface DemoData {
   /**
-   * The granularity of requests in bytes. Every mirror accepts this granularity, whatever the sector size of its disks.
+   * The granularity of requests in bytes. Every mirror accepts this granularity, whatever the
+   * sector size of its disks.
    */
   int UNIT = 4096;
 
@@ -75,7 +76,7 @@ interface DemoData {
     try {
       return MessageDigest.getInstance("SHA-256");
     } catch (NoSuchAlgorithmException e) {
-      throw new IllegalStateException("every Java has SHA-256", e);
+      throw new IllegalStateException("every Java runtime must support SHA-256", e);
     }
   }
 }

@@ -193,7 +193,8 @@ final class DemoInitiator implements Closeable {
   }
 
   /**
-   * Sends the data that was not sent with the command. The target requests all remaining data with a single R2T.
+   * Sends the data that was not sent with the command. The target requests all remaining data with
+   * a single R2T.
    */
   private void sendRest(ByteBuffer ready, ByteBuffer out) throws IOException {
     int offset = ready.getInt(40);
@@ -212,9 +213,7 @@ final class DemoInitiator implements Closeable {
     return data.remaining() < 16 ? "" : "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
   }
 
-  /**
-   * Answers a ping. The target starts no writes while its pings are unanswered.
-   */
+  /** Answers a ping. The target starts no writes while its pings are unanswered. */
   private void answerPing(ByteBuffer ping) throws IOException {
     int tag = ping.getInt(20);
     if (tag != NO_TAG) {

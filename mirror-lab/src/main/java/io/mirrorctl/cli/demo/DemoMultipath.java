@@ -51,7 +51,8 @@ final class DemoMultipath implements Closeable {
     private final int number;
 
     /**
-     * The path's session, or empty if the path is down. The field is changed under the path's lock, but any thread may read it.
+     * The path's session, or empty if the path is down. The field is changed under the path's lock,
+     * but any thread may read it.
      */
     private volatile Optional<DemoInitiator> session = Optional.empty();
 

@@ -3,11 +3,11 @@ package io.mirrorctl.cli.demo;
 import com.google.common.collect.Iterables;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
-import io.mirrorctl.cli.command.base.NodeProgress;
+import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Paragraph;
+import io.mirrorctl.cli.output.TextWrapper;
+import io.mirrorctl.cli.soak.LocalTestServers;
 import io.mirrorctl.cli.soak.MemberFilePair;
-import io.mirrorctl.cli.soak.TrialServers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
@@ -16,7 +16,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -34,7 +34,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. The steps set up a mirror and its nodes. The last node is the one that keeps running.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. The last node
+ * is the one that keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");
@@ -46,7 +47,7 @@ final class DemoSteps {
   private static final long TAKEOVER_TIMEOUT_MILLIS = 60_000;
 
   private final MemberFilePair disks;
-  private final TrialServers servers;
+  private final LocalTestServers servers;
   private final Path logs;
   private final Console console;
   private final Env env;
@@ -67,7 +68,7 @@ final class DemoSteps {
    *
    * @param logs the directory for the nodes' logs
    */
-  DemoSteps(MemberFilePair disks, TrialServers servers, Path logs, Console console, Env env) {
+  DemoSteps(MemberFilePair disks, LocalTestServers servers, Path logs, Console console, Env env) {
     this.disks = disks;
     this.servers = servers;
     this.logs = logs;
@@ -101,9 +102,7 @@ final class DemoSteps {
         disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
   }
 
-  /**
-   * A supplier of the options that a node needs in addition to the common options.
-   */
+  /** A supplier of the options that a node needs in addition to the common options. */
   @FunctionalInterface
   interface Options {
     List<String> of(String node) throws IOException;
@@ -153,7 +152,8 @@ final class DemoSteps {
   }
 
   /**
-   * Connects to the mirror through a node. If the node stops serving, requests fail without being retried.
+   * Connects to the mirror through a node. If the node stops serving, requests fail without being
+   * retried.
    */
   NbdDevice connect(DemoNode node) throws IOException {
     var uri = new NbdUri(false, new Endpoint.Unix(node.nbd()), ARRAY, Optional.empty());
@@ -194,7 +194,7 @@ final class DemoSteps {
         "n2 took over from n1 %s after the kill. It first waited for n1's lease to"
             + " expire, so that n1 could no longer write (the demo uses a session timeout of"
             + " %d s).",
-        seconds(took), TrialServers.SESSION.toSeconds());
+        seconds(took), LocalTestServers.SESSION.toSeconds());
     return took;
   }
 
@@ -209,7 +209,7 @@ final class DemoSteps {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
     ArrayDetail array =
-        NodeProgress.follow(console.progress(env).withoutDelay(), second().client(), wait);
+        SyncProgressDisplay.follow(console.progress(env).withoutDelay(), second().client(), wait);
     require(
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
         "after the resync, the members are %s",
@@ -252,7 +252,7 @@ final class DemoSteps {
    */
   static void print(Console console, String line) {
     PrintWriter to = console.isHumanReadable() ? console.out() : console.err();
-    to.println(Paragraph.of(PlainText.of(line)));
+    to.println(TextWrapper.of(TerminalTextEscaper.of(line)));
     to.flush();
   }
 

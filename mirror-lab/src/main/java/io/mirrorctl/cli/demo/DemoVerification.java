@@ -22,7 +22,7 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
    * @param after the writer's record of sent and acknowledged blocks
    */
   static DemoVerification verify(
-      DemoData mirror, long bytes, DemoData before, DemoData then, DemoCopy after)
+      DemoData mirror, long bytes, DemoData before, DemoData then, DemoDataWriter after)
       throws IOException {
     var eye = new Verifier(before, then, after);
     mirror.each(bytes, eye::take);
@@ -33,14 +33,14 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
   private static final class Verifier {
     private final DemoData before;
     private final DemoData then;
-    private final DemoCopy copy;
+    private final DemoDataWriter copy;
     private final MessageDigest digest = DemoData.sha256();
     private final ByteBuffer oldPiece = ByteBuffer.allocate(DemoData.PIECE);
     private final ByteBuffer newPiece = ByteBuffer.allocate(DemoData.PIECE);
     private long wrongAt = -1;
     private long unansweredNew;
 
-    Verifier(DemoData before, DemoData then, DemoCopy copy) {
+    Verifier(DemoData before, DemoData then, DemoDataWriter copy) {
       this.before = before;
       this.then = then;
       this.copy = copy;
@@ -52,7 +52,7 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
       then.read(offset, newPiece.clear().limit(length));
       for (int at = 0; at < length; at += DemoData.UNIT) {
         int unit = Math.min(DemoData.UNIT, length - at);
-        judge(
+        classify(
             offset + at,
             found.slice(at, unit).equals(oldPiece.slice(at, unit)),
             found.slice(at, unit).equals(newPiece.slice(at, unit)),
@@ -61,7 +61,7 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
       digest.update(found);
     }
 
-    private void judge(long at, boolean isOld, boolean isNew, int bytes) {
+    private void classify(long at, boolean isOld, boolean isNew, int bytes) {
       boolean right;
       if (copy.isAcknowledged(at)) {
         right = isNew;

@@ -67,7 +67,9 @@ final class IscsiFailoverScenario {
   }
 
   /**
-   * Returns a free port at a random loopback address. The node opens the port only once a target exists. No other process is likely to take the port before then, because no other process is likely to use that address.
+   * Returns a free port at a random loopback address. The node opens the port only once a target
+   * exists. No other process is likely to take the port before then, because no other process is
+   * likely to use that address.
    */
   private String portal() throws IOException {
     byte[] address = {127, part(), part(), part()};
@@ -100,7 +102,7 @@ final class IscsiFailoverScenario {
   }
 
   private void write(DemoMultipath disk) throws IOException {
-    var copy = new DemoCopy(input, input.bytes(), env);
+    var copy = new DemoDataWriter(input, input.bytes(), env);
     copy.finish(
         (offset, from) -> {
           long start = env.millis();

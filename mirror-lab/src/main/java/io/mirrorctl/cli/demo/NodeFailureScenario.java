@@ -24,7 +24,8 @@ final class NodeFailureScenario {
   private static final int SECONDS_TO_WATCH = 2;
 
   /**
-   * The lowest speed limit that the demo sets. The value is above the minimum resync speed that an array maintains while clients are active.
+   * The lowest speed limit that the demo sets. The value is above the minimum resync speed that an
+   * array maintains while clients are active.
    */
   private static final long MIN_SPEED = 16L << 20;
 
@@ -48,7 +49,7 @@ final class NodeFailureScenario {
     DemoNode first = scenes.first();
     DemoNode second = scenes.second();
     String sha256 = writeHereReadThere(first, second);
-    var copy = new DemoCopy(inverted, input.bytes(), env);
+    var copy = new DemoDataWriter(inverted, input.bytes(), env);
     kill(first, copy);
     MemberFilePair.Inspection traces = scenes.disks().inspect();
     slowDown(second, traces);
@@ -86,7 +87,7 @@ final class NodeFailureScenario {
     String wanted = input.sha256(input.bytes());
     long start = env.millis();
     try (NbdDevice mirror = scenes.connect(here)) {
-      new DemoCopy(input, input.bytes(), env).finish(mirror::write);
+      new DemoDataWriter(input, input.bytes(), env).finish(mirror::write);
       mirror.flush();
     }
     long written = env.millis();
@@ -114,7 +115,7 @@ final class NodeFailureScenario {
     return text.sha256(input.bytes());
   }
 
-  private void kill(DemoNode node, DemoCopy copy) throws IOException {
+  private void kill(DemoNode node, DemoDataWriter copy) throws IOException {
     long killAt = input.bytes() / 10 * (3 + env.random().nextInt(5));
     try (NbdDevice mirror = scenes.connect(node)) {
       copy.writeUntilKilled(mirror::write, killAt, scenes::killFirst);
@@ -139,7 +140,7 @@ final class NodeFailureScenario {
                 DemoSteps.ARRAY, OptionalLong.empty(), OptionalLong.of(speed)));
   }
 
-  private DemoVerification verify(DemoNode node, DemoCopy copy) throws IOException {
+  private DemoVerification verify(DemoNode node, DemoDataWriter copy) throws IOException {
     try (NbdDevice mirror = scenes.connect(node)) {
       DemoVerification look =
           DemoVerification.verify(mirror::read, input.bytes(), input, inverted, copy);
@@ -179,7 +180,7 @@ final class NodeFailureScenario {
     return took;
   }
 
-  private void finish(DemoNode node, DemoCopy copy) throws IOException {
+  private void finish(DemoNode node, DemoDataWriter copy) throws IOException {
     String wanted = inverted.sha256(input.bytes());
     try (NbdDevice mirror = scenes.connect(node)) {
       copy.finish(mirror::write);

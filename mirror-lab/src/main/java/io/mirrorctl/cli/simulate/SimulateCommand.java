@@ -6,12 +6,12 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Progress;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.simulation.Profile;
+import io.mirrorctl.dlm.simulation.SimulationProfile;
 import io.mirrorctl.dlm.simulation.SystemSimulation;
 import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -69,35 +69,36 @@ public final class SimulateCommand extends Subcommand {
           "the simulation needs access to Java's thread scheduling; start it with"
               + " bin/mirrorctl, or pass --add-opens=java.base/java.lang=ALL-UNNAMED to Java");
     }
-    Optional<Profile> chosen = profile.map(this::named);
+    Optional<SimulationProfile> chosen = profile.map(this::named);
     if (trace) {
       if (count > 1) {
         throw usage("--trace shows a single run; omit --seeds or set it to 1");
       }
       RunResult life =
           SystemSimulation.run(
-              chosen.orElseGet(() -> Profile.of(first)),
+              chosen.orElseGet(() -> SimulationProfile.of(first)),
               first,
-              line -> console.out().println(PlainText.of(line)));
+              line -> console.out().println(TerminalTextEscaper.of(line)));
       console.out().flush();
       return verdict(console, life.finding().isPresent() ? Optional.of(life) : Optional.empty());
     }
     return runAll(console, chosen, first, count);
   }
 
-  private Profile named(String name) {
-    return Profile.find(name)
+  private SimulationProfile named(String name) {
+    return SimulationProfile.find(name)
         .orElseThrow(() ->
             usage(
                 "--profile %s: unknown profile; the profiles are %s",
-                name, Joiner.on(", ").join(Profile.ALL)));
+                name, Joiner.on(", ").join(SimulationProfile.ALL)));
   }
 
-  private ExitCode runAll(Console console, Optional<Profile> chosen, long first, long count)
+  private ExitCode runAll(
+      Console console, Optional<SimulationProfile> chosen, long first, long count)
       throws InterruptedException {
     Env env = Env.system();
     long begin = env.ticker().read();
-    var lives = new SeedRange(chosen, first, count);
+    var lives = new SeedRangeRunner(chosen, first, count);
     try (Progress progress = console.progress(env)) {
       while (!lives.awaitEnd(Duration.ofMillis(200))) {
         progress.at("simulating", 100.0 * lives.done() / count, progressText(lives, begin, env));
@@ -116,7 +117,7 @@ public final class SimulateCommand extends Subcommand {
     return verdict(console, lives.finding());
   }
 
-  private static String progressText(SeedRange lives, long begin, Env env) {
+  private static String progressText(SeedRangeRunner lives, long begin, Env env) {
     return "%d runs, %d faults, %s, %.0f steps/s"
         .formatted(
             lives.done(),
@@ -149,11 +150,11 @@ public final class SimulateCommand extends Subcommand {
               }
               last.addLast(line);
             });
-    last.forEach(line -> console.err().println(PlainText.of(line)));
+    last.forEach(line -> console.err().println(TerminalTextEscaper.of(line)));
     console
         .err()
         .println(
-            PlainText.of(
+            TerminalTextEscaper.of(
                 "mirrorctl: seed %d: %s; mirrorctl simulate --profile %s --seed %d --trace prints the full trace"
                     .formatted(
                         found,

@@ -11,8 +11,8 @@ import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.io.RandomAccessFile;
@@ -89,13 +89,15 @@ public final class MemberFilePair {
 
   /**
    * The result of inspecting the disks. The result is valid only if no client was writing.
+   *
    * @param chunks the total number of chunks in the bitmap
    * @param dirty the chunks that the on-disk bitmaps mark as dirty
    * @param differing the chunks in which the disks differ
    */
   public record Inspection(long chunks, BitSet dirty, BitSet differing) {
     /**
-     * Returns the chunks that differ although all bitmaps mark them as clean. Any such chunk indicates a bug.
+     * Returns the chunks that differ although all bitmaps mark them as clean. Any such chunk
+     * indicates a bug.
      */
     public BitSet unmarkedMismatches() {
       BitSet forgotten = (BitSet) differing.clone();
@@ -105,7 +107,8 @@ public final class MemberFilePair {
   }
 
   /**
-   * Reads the bitmaps of all nodes and then compares the disks. Reading the bitmaps first ensures that a concurrent resync cannot cause a false alarm.
+   * Reads the bitmaps of all nodes and then compares the disks. Reading the bitmaps first ensures
+   * that a concurrent resync cannot cause a false alarm.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());
@@ -123,7 +126,7 @@ public final class MemberFilePair {
   private BitSet dirty(BlockDevice disk) throws IOException {
     BitSet dirty = new BitSet();
     for (int slot = 0; slot < nodes; slot++) {
-      for (SlotImage.ChunkRange range :
+      for (BitmapSlotImage.ChunkRange range :
           MemberMetadata.read(disk).readSlot(disk, slot).dirtyRanges()) {
         dirty.set((int) range.first(), (int) range.last() + 1);
       }

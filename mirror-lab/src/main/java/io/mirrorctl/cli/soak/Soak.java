@@ -13,12 +13,14 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test that runs three nodes on a shared array under load and injected faults. The test verifies that every node returns all acknowledged data, that nothing hangs, and that the disks are identical at the end.
+ * A soak test that runs three nodes on a shared array under load and injected faults. The test
+ * verifies that every node returns all acknowledged data, that nothing hangs, and that the disks
+ * are identical at the end.
  */
 final class Soak {
   private static final int CLIENTS = 3;
   private static final int BLOCKS = 1024;
-  private static final long ARRAY_BYTES = (long) CLIENTS * BLOCKS * BlockLedger.BLOCK;
+  private static final long ARRAY_BYTES = (long) CLIENTS * BLOCKS * BlockWriteLedger.BLOCK;
   private static final int MAX_PAUSE_MILLIS = 3000;
 
   private final Env env;
@@ -76,46 +78,49 @@ final class Soak {
     SplittableGenerator random = Env.seeded(wish.seed());
     cluster.start(ARRAY_BYTES);
     var faults = new SoakFaults(cluster, random.split(), faultLog);
-    List<LedgerClient> clients = new ArrayList<>();
+    List<LedgerWriteClient> clients = new ArrayList<>();
     Optional<String> violation = Optional.empty();
     try {
       for (int i = 0; i < CLIENTS; i++) {
-        var ledger = new BlockLedger(i, CLIENTS, BLOCKS);
-        clients.add(new LedgerClient(cluster, "ledger" + i, ledger, random.split()));
+        var ledger = new BlockWriteLedger(i, CLIENTS, BLOCKS);
+        clients.add(new LedgerWriteClient(cluster, "ledger" + i, ledger, random.split()));
       }
-      var reader = new LedgerReader(cluster, clients, random.split());
+      var reader = new LedgerVerifyingReader(cluster, clients, random.split());
       long end = env.millis() + wish.length().toMillis();
       while (env.millis() < end) {
         env.sleep(Duration.ofMillis(random.nextInt(MAX_PAUSE_MILLIS)));
         faults.injectFault();
         if (random.nextInt(3) > 0) {
-          faults.mend();
+          faults.awaitRecovery();
         }
-        clients.forEach(LedgerClient::rethrowFailure);
+        clients.forEach(LedgerWriteClient::rethrowFailure);
         reader.rethrowFailure();
       }
-      judge(cluster, faults, clients, reader);
-    } catch (Violation e) {
+      verifyFinalState(cluster, faults, clients, reader);
+    } catch (GuaranteeViolation e) {
       violation = Optional.of(e.getMessage());
       cluster.dumpThreads();
     }
     return new Outcome(
         violation,
         faults.count(),
-        clients.stream().mapToLong(LedgerClient::writes).sum(),
-        clients.stream().mapToLong(LedgerClient::reads).sum(),
+        clients.stream().mapToLong(LedgerWriteClient::writes).sum(),
+        clients.stream().mapToLong(LedgerWriteClient::reads).sum(),
         faults.takeovers());
   }
 
-  private static void judge(
-      SoakCluster cluster, SoakFaults faults, List<LedgerClient> clients, LedgerReader reader)
+  private static void verifyFinalState(
+      SoakCluster cluster,
+      SoakFaults faults,
+      List<LedgerWriteClient> clients,
+      LedgerVerifyingReader reader)
       throws IOException, InterruptedException {
-    faults.mend();
-    for (LedgerClient client : clients) {
+    faults.awaitRecovery();
+    for (LedgerWriteClient client : clients) {
       client.stop();
     }
     reader.stop();
-    for (LedgerClient client : clients) {
+    for (LedgerWriteClient client : clients) {
       for (int node = 0; node < cluster.count(); node++) {
         client.check(node);
       }
@@ -123,10 +128,10 @@ final class Soak {
     cluster.endCleanly();
     MemberFilePair.Inspection traces = cluster.files().inspect();
     if (!traces.differing().isEmpty()) {
-      throw new Violation("the disks differ in chunks %s", traces.differing());
+      throw new GuaranteeViolation("the disks differ in chunks %s", traces.differing());
     }
     if (!traces.dirty().isEmpty()) {
-      throw new Violation("the array is stopped, and chunks %s are dirty", traces.dirty());
+      throw new GuaranteeViolation("the array is stopped, and chunks %s are dirty", traces.dirty());
     }
   }
 }

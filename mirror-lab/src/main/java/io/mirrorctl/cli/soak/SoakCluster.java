@@ -16,7 +16,7 @@ import java.util.List;
  * <p>Threading: one thread starts and stops the processes, and any thread may query the cluster.
  * Any thread may call {@link #close}, which stops everything permanently.
  */
-final class SoakCluster extends ArrayNodes {
+final class SoakCluster extends SoakNodeConnections {
   static final String ARRAY = "soak";
 
   private static final int NODES = 3;
@@ -27,7 +27,7 @@ final class SoakCluster extends ArrayNodes {
   private final MemberFilePair disks;
   private final List<ServerProcess> diskServers = new ArrayList<>();
   private final List<ServerProcess> nodes = new ArrayList<>();
-  private final TrialServers servers;
+  private final LocalTestServers servers;
 
   /**
    * Creates the cluster without starting it.
@@ -39,7 +39,7 @@ final class SoakCluster extends ArrayNodes {
     super(ARRAY, env);
     this.directory = directory;
     this.disks = new MemberFilePair(directory, NODES);
-    this.servers = new TrialServers(directory, JAVA_OPTIONS);
+    this.servers = new LocalTestServers(directory, JAVA_OPTIONS);
   }
 
   /** Creates an array of at least the given size, and starts all servers. */
@@ -102,7 +102,7 @@ final class SoakCluster extends ArrayNodes {
   /**
    * Restarts a process that has exited, and waits until it is serving.
    *
-   * @throws Violation if the process does not start serving
+   * @throws GuaranteeViolation if the process does not start serving
    */
   void restart(ServerProcess process) throws IOException, InterruptedException {
     servers.restart(process);
@@ -112,7 +112,7 @@ final class SoakCluster extends ArrayNodes {
       if (servers.isClosed()) {
         throw e;
       }
-      throw new Violation("the restart failed: %s", e.getMessage());
+      throw new GuaranteeViolation("the restart failed: %s", e.getMessage());
     }
   }
 
@@ -137,7 +137,7 @@ final class SoakCluster extends ArrayNodes {
       for (ServerProcess process : some) {
         int status = process.terminate(TIMEOUT).orElse(-1);
         if (status != 0) {
-          throw new Violation(
+          throw new GuaranteeViolation(
               "a process exited with status %d instead of 0 (PID %d)", status, process.pid());
         }
       }

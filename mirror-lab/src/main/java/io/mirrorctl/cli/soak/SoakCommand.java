@@ -7,7 +7,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -66,7 +66,7 @@ public final class SoakCommand extends Subcommand {
 
   private void printFault(Console console, long millis, String line) {
     if (verbose) {
-      console.err().printf("%6.1f s  %s%n", millis / 1000.0, PlainText.of(line));
+      console.err().printf("%6.1f s  %s%n", millis / 1000.0, TerminalTextEscaper.of(line));
       console.err().flush();
     }
   }

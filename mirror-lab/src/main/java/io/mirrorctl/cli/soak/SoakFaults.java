@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.soak;
 
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.cli.soak.ArrayNodes.Incarnation;
+import io.mirrorctl.cli.soak.SoakNodeConnections.Incarnation;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -22,7 +22,7 @@ import java.util.random.RandomGenerator;
  * and in random order.
  */
 final class SoakFaults {
-  private static final int SESSION_MILLIS = (int) TrialServers.SESSION.toMillis();
+  private static final int SESSION_MILLIS = (int) LocalTestServers.SESSION.toMillis();
 
   private final SoakCluster cluster;
   private final RandomGenerator random;
@@ -31,9 +31,7 @@ final class SoakFaults {
   private final Map<Integer, Incarnation> incarnations = new HashMap<>();
   private int takeovers;
 
-  /**
-   * The kinds of fault. The names of the constants appear in the report.
-   */
+  /** The kinds of fault. The names of the constants appear in the report. */
   enum Fault {
     NODE_KILLED,
     TWO_NODES_KILLED,
@@ -80,7 +78,11 @@ final class SoakFaults {
     faultLog.accept(
         "%s: %s, %s, disk %d, %d ms"
             .formatted(
-                fault.text(), ArrayNodes.name(node), ArrayNodes.name(other), disk + 1, millis));
+                fault.text(),
+                SoakNodeConnections.name(node),
+                SoakNodeConnections.name(other),
+                disk + 1,
+                millis));
     count.merge(fault, 1, Integer::sum);
     switch (fault) {
       case NODE_KILLED -> kill(millis, node);
@@ -95,12 +97,13 @@ final class SoakFaults {
         cluster.node(node).resume();
       }
       case NODE_LEAVES -> leave(node);
-      case NODE_EJECTED -> command(other, new NodeRequest.Eject(ArrayNodes.name(node), false));
+      case NODE_EJECTED ->
+          command(other, new NodeRequest.Eject(SoakNodeConnections.name(node), false));
       case ZOOKEEPER_AWAY -> cluster.interruptZooKeeper(Duration.ofMillis(millis));
       case DISK_BLINKS -> interruptDiskServer(disk, millis / 4);
       case DISK_FAILS -> fail(node, disk);
       case DISK_TAKEN_OUT -> {
-        mend();
+        awaitRecovery();
         String url = cluster.disks().get(disk);
         command(node, new NodeRequest.Fail(SoakCluster.ARRAY, url));
         rest(millis / 2);
@@ -133,9 +136,9 @@ final class SoakFaults {
   private void leave(int node) throws IOException, InterruptedException {
     countTakeover(node); // Count a takeover of the node's previous incarnation.
     ServerProcess process = cluster.node(node);
-    Optional<Integer> status = process.terminate(ArrayNodes.TIMEOUT);
+    Optional<Integer> status = process.terminate(SoakNodeConnections.TIMEOUT);
     if (status.isEmpty()) {
-      throw new Violation("process %d did not exit after SIGTERM", process.pid());
+      throw new GuaranteeViolation("process %d did not exit after SIGTERM", process.pid());
     }
     // A node that has lost its ZooKeeper connection cannot leave cleanly, and exits with a nonzero
     // status.
@@ -147,17 +150,19 @@ final class SoakFaults {
 
   /** Kills a disk server and restarts it before any node fails the disk. */
   private void interruptDiskServer(int disk, int millis) throws IOException, InterruptedException {
-    mend();
+    awaitRecovery();
     cluster.diskServer(disk).kill();
     rest(millis);
     cluster.restart(cluster.diskServer(disk));
   }
 
   /**
-   * Kills a disk server and restarts it after all nodes have stopped using the disk. The nodes may also lose ZooKeeper and stop the array in the meantime, in which case the array waits for all its disks.
+   * Kills a disk server and restarts it after all nodes have stopped using the disk. The nodes may
+   * also lose ZooKeeper and stop the array in the meantime, in which case the array waits for all
+   * its disks.
    */
   private void fail(int node, int disk) throws IOException, InterruptedException {
-    mend();
+    awaitRecovery();
     cluster.diskServer(disk).kill();
     cluster.await(
         "disk %d, whose server was killed, is marked faulty".formatted(disk + 1),
@@ -187,15 +192,16 @@ final class SoakFaults {
   }
 
   private void scrub(int node) throws IOException, InterruptedException {
-    mend();
+    awaitRecovery();
     Optional<ScrubResult> found = command(node, NodeRequest.Scrub.checking(SoakCluster.ARRAY));
     if (found.isPresent() && found.get().mismatchBytes() > 0) {
-      throw new Violation("members differ: %s", found.get().mismatches());
+      throw new GuaranteeViolation("members differ: %s", found.get().mismatches());
     }
   }
 
   /**
-   * Sends a command that may be refused because of the injected faults. The command's effects are verified later.
+   * Sends a command that may be refused because of the injected faults. The command's effects are
+   * verified later.
    */
   private <T> Optional<T> command(int node, NodeRequest<T> request) throws InterruptedException {
     try {
@@ -209,9 +215,9 @@ final class SoakFaults {
   /**
    * Waits until all nodes share the array and all disks are in sync, and re-adds failed disks.
    *
-   * @throws Violation if the cluster does not reach that state
+   * @throws GuaranteeViolation if the cluster does not reach that state
    */
-  void mend() throws InterruptedException {
+  void awaitRecovery() throws InterruptedException {
     cluster.await("all nodes share the array, and its disks are in sync", this::tryRecover);
   }
 

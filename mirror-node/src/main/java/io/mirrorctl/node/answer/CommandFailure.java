@@ -20,7 +20,7 @@ import java.nio.file.NoSuchFileException;
 public record CommandFailure(ExitCode code, String text) {
 
   public CommandFailure {
-    text = PlainText.of(text);
+    text = TerminalTextEscaper.of(text);
   }
 
   /** Converts any exception to a failure. */

@@ -54,7 +54,7 @@ public record ClusterConfig(
   /** Validates the configuration, and throws {@link IllegalArgumentException} if it is invalid. */
   public ClusterConfig {
     checkCluster(cluster);
-    NodeNumbers.checkName(node);
+    NodeNumberMap.checkName(node);
     checkArgument(
         servers.isPresent() != embedded.isPresent(),
         "specify either ZooKeeper servers or an embedded server, but not both");
@@ -131,7 +131,8 @@ public record ClusterConfig(
   static String checkCluster(String name) {
     checkArgument(
         CLUSTER.matcher(name).matches(),
-        "\"%s\" cannot be a cluster's name: a name consists of 1 to 64 letters, digits" + " and . _ -, and starts with a letter or digit",
+        "\"%s\" cannot be a cluster's name: a name consists of 1 to 64 letters, digits"
+            + " and . _ -, and starts with a letter or digit",
         name);
     return name;
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.cluster;
 
-import io.mirrorctl.core.array.LateRange;
+import io.mirrorctl.core.array.PostLeaseWriteRange;
 import java.util.Optional;
 
 /**
@@ -49,7 +49,7 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
     return new ClusterEvent("halted", Optional.of(node), reason, true);
   }
 
-  static ClusterEvent lateWrite(String node, LateRange write) {
+  static ClusterEvent lateWrite(String node, PostLeaseWriteRange write) {
     return new ClusterEvent(
         "late-write",
         Optional.of(node),

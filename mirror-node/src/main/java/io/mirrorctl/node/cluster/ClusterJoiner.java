@@ -43,8 +43,8 @@ record ClusterJoiner(
   }
 
   /** Reads the names of all nodes while this node has no session. This method blocks. */
-  NodeNumbers names() throws IOException {
-    return query(NodeNames::read);
+  NodeNumberMap names() throws IOException {
+    return query(NodeNameCache::read);
   }
 
   /** A query that runs in its own ZooKeeper session. */
@@ -134,7 +134,7 @@ record ClusterJoiner(
       Optional<String> refusal = await(arbiter.get()::refusesReturn, unwanted, _ -> {});
       if (refusal.isPresent()) {
         throw new IOException(
-            "it lost an arbitration and is not allowed to rejoin: " + refusal.get());
+            "this node lost an arbitration and is not allowed to rejoin: " + refusal.get());
       }
     }
   }

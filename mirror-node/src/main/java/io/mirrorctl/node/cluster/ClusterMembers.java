@@ -14,6 +14,7 @@ import java.util.function.IntFunction;
 
 /**
  * The cluster as one of its nodes sees it. The component names are the JSON keys.
+ *
  * @param epoch the epoch of the view; 0 while this node is not a member
  * @param self the name of the queried node
  * @param state the state of the queried node, including what the node is waiting for
@@ -30,7 +31,9 @@ public record ClusterMembers(
 
   /**
    * A node in the view.
-   * @param slot the node's slot in the arrays that it shares with the queried node, if the slot is the same in all those arrays
+   *
+   * @param slot the node's slot in the arrays that it shares with the queried node, if the slot is
+   *     the same in all those arrays
    * @param slots the node's slot in each shared array
    * @param state joining, up, stopping, left or halted
    * @param waiting what must happen before the node leaves the view, with advice for the operator
@@ -47,6 +50,7 @@ public record ClusterMembers(
 
   /**
    * Counts of ZooKeeper requests. Reads and writes of an array do not require ZooKeeper requests.
+   *
    * @param commits the number of commits of all kinds
    * @param renewals the number of those commits that renewed the node's lease
    * @param reads the number of entries read
@@ -107,9 +111,7 @@ public record ClusterMembers(
         peer.waiting().map(why -> peer.unfenced() ? why + "; " + manualFencingAdvice(name) : why));
   }
 
-  /**
-   * Returns instructions for manually fencing a dead node that no other node can fence.
-   */
+  /** Returns instructions for manually fencing a dead node that no other node can fence. */
   static String manualFencingAdvice(String name) {
     return "power the node off first, because it corrupts data if it can still write, and then run mirrorctl eject %s --fenced"
         .formatted(name);

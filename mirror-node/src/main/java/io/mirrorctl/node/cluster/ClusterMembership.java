@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.LateWrites;
+import io.mirrorctl.dlm.cluster.PostLeaseWriteRegistry;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.member.PastIncarnations;
 import io.mirrorctl.dlm.store.StoreException;
@@ -30,7 +30,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's membership in a cluster. An incarnation ends when the node loses its session or is ejected. The node then tries to rejoin as a new incarnation, until it succeeds or this object is closed.
+ * This node's membership in a cluster. An incarnation ends when the node loses its session or is
+ * ejected. The node then tries to rejoin as a new incarnation, until it succeeds or this object is
+ * closed.
  *
  * <p>Threading: thread-safe; methods that declare exceptions block.
  */
@@ -42,7 +44,8 @@ public final class ClusterMembership implements Closeable {
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
   /**
-   * A component that uses the cluster. The component is notified, on a single thread, when the membership is lost and when the membership is regained.
+   * A component that uses the cluster. The component is notified, on a single thread, when the
+   * membership is lost and when the membership is regained.
    */
   public interface Tenant {
     /**
@@ -122,7 +125,7 @@ public final class ClusterMembership implements Closeable {
   /** Creates the state that outlives the incarnations of a node in this process. */
   public static ClusterNode.Self newSelf(ClusterConfig config) {
     return new ClusterNode.Self(
-        config.cluster(), config.node(), new LateWrites(), new PastIncarnations());
+        config.cluster(), config.node(), new PostLeaseWriteRegistry(), new PastIncarnations());
   }
 
   /**
@@ -182,16 +185,20 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns why the first incarnation has ended, if the node's session expired or the other nodes continued without this node. Must be called before {@link #startAutoRejoin}.
+   * Returns why the first incarnation has ended, if the node's session expired or the other nodes
+   * continued without this node. Must be called before {@link #startAutoRejoin}.
    */
-  public Optional<String> putOut() {
-    return state instanceof MembershipState.In(var _, IncarnationListener life) && life.isPutOut()
+  public Optional<String> expulsionReason() {
+    return state instanceof MembershipState.In(var _, IncarnationListener life)
+            && life.wasExpelled()
         ? Optional.of(life.halted().join())
         : Optional.empty();
   }
 
   /**
-   * Waits, after the first incarnation has ended, until none of its disk requests can take effect any more.
+   * Waits, after the first incarnation has ended, until none of its disk requests can take effect
+   * any more.
+   *
    * @throws IOException if disks have not responded after several seconds
    */
   public void awaitSilence() throws IOException {
@@ -202,6 +209,7 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Starts rejoining automatically whenever an incarnation ends.
+   *
    * @param tenants the components that use the cluster, each listed after its dependencies
    */
   public void startAutoRejoin(List<Tenant> tenants) {
@@ -252,7 +260,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Adopts a new incarnation. If this membership is already being closed, closes the new incarnation instead and returns false.
+   * Adopts a new incarnation. If this membership is already being closed, closes the new
+   * incarnation instead and returns false.
    */
   private boolean admit(IncarnationStarter.Joined next) {
     lock.lock();
@@ -324,7 +333,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the current membership state. When an incarnation has ended, the node counts as out of the cluster immediately, even before the rejoin thread has noticed.
+   * Returns the current membership state. When an incarnation has ended, the node counts as out of
+   * the cluster immediately, even before the rejoin thread has noticed.
    */
   private MembershipState now() {
     MembershipState now = state;
@@ -371,7 +381,7 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws IOException if ZooKeeper does not respond within several seconds
    */
-  public List<AwayNode> away() throws IOException {
+  public List<OfflineNode> away() throws IOException {
     return state instanceof MembershipState.In(ClusterNode node, var _)
         ? DepartureRecorder.away(node.membership())
         : List.of();
@@ -430,7 +440,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Prepares the node to leave the cluster, and disables automatic rejoining. If the remaining steps take too long or ZooKeeper is unreachable, the node stops without leaving cleanly.
+   * Prepares the node to leave the cluster, and disables automatic rejoining. If the remaining
+   * steps take too long or ZooKeeper is unreachable, the node stops without leaving cleanly.
    */
   public void prepareToLeave() {
     lock.lock();
@@ -445,6 +456,7 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Leaves the cluster permanently. The node's arrays must be stopped first.
+   *
    * @throws IOException if the node did not leave cleanly, so that the other nodes treat it as dead
    */
   public void leave() throws IOException {
@@ -497,7 +509,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Ends this node's membership immediately, without leaving cleanly. No further I/O starts on the node's clustered arrays, and the other nodes treat this node as dead. A subsequent close only stops the embedded ZooKeeper.
+   * Ends this node's membership immediately, without leaving cleanly. No further I/O starts on the
+   * node's clustered arrays, and the other nodes treat this node as dead. A subsequent close only
+   * stops the embedded ZooKeeper.
    */
   public void kill() {
     closing.complete(null);

@@ -2,7 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.DegradedStartProof;
+import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
@@ -21,10 +21,11 @@ public final class ClusterOperations {
   private final String cluster;
   private final Membership membership;
   private final Lockspace.Node records;
-  private final NodeNames names;
+  private final NodeNameCache names;
   private final DepartureRecorder farewell;
 
-  ClusterOperations(String cluster, ClusterNode self, NodeNames names, DepartureRecorder farewell) {
+  ClusterOperations(
+      String cluster, ClusterNode self, NodeNameCache names, DepartureRecorder farewell) {
     this.cluster = cluster;
     this.membership = self.membership();
     this.records = self.lockspaces();
@@ -33,7 +34,9 @@ public final class ClusterOperations {
   }
 
   /**
-   * Ejects a node, unless it has already died. In either case, the cluster no longer waits for the node to return.
+   * Ejects a node, unless it has already died. In either case, the cluster no longer waits for the
+   * node to return.
+   *
    * @param named the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write
    * @return a human-readable description of what was done
@@ -43,7 +46,7 @@ public final class ClusterOperations {
     Optional<Incarnation> victim = present(number);
     if (victim.isEmpty()
         && DepartureRecorder.away(membership).stream().anyMatch(node -> node.number() == number)) {
-      DegradedStartProof.retire(records, number);
+      DegradedStartSafetyCheck.retire(records, number);
       return "node %s %s, and is not expected back any more; it can still join again"
           .formatted(names.of(number), farewell.clearLost(number) ? "died" : "is down");
     }

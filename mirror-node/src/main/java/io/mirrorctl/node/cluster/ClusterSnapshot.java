@@ -12,7 +12,9 @@ import java.util.TreeMap;
 import java.util.function.IntFunction;
 
 /**
- * A snapshot of a node's cluster membership, including anything that the node is waiting for. Times are in milliseconds.
+ * A snapshot of a node's cluster membership, including anything that the node is waiting for. Times
+ * are in milliseconds.
+ *
  * @param zookeeper the addresses of the ZooKeeper servers
  * @param out the reason why the node is not in the cluster; empty if the node is in the cluster
  * @param hold the reason why the node's I/O is paused; empty if I/O is not paused
@@ -29,7 +31,8 @@ public record ClusterSnapshot(
     List<Peer> peers,
     Optional<View> view) {
   /**
-   * The time within which disk servers fence a dead node automatically in a cluster that has no fence command.
+   * The time within which disk servers fence a dead node automatically in a cluster that has no
+   * fence command.
    */
   private static final long DISK_FENCING_MILLIS = 30_000;
 
@@ -54,9 +57,7 @@ public record ClusterSnapshot(
    */
   public record Out(String reason, long millis, boolean returns) {}
 
-  /**
-   * A pause of all I/O to clustered arrays, with its cause and duration.
-   */
+  /** A pause of all I/O to clustered arrays, with its cause and duration. */
   public record Hold(HoldCause cause, long millis) {}
 
   /**
@@ -71,7 +72,9 @@ public record ClusterSnapshot(
 
   /**
    * The status of another node in the view.
-   * @param silentMillis the time since the node's last lease renewal was seen, or could have been missed
+   *
+   * @param silentMillis the time since the node's last lease renewal was seen, or could have been
+   *     missed
    * @param isSilent whether the node has been silent for longer than expected
    * @param waiting what must happen before the node leaves the view
    * @param needsFencing whether the takeover is blocked until the node has been fenced

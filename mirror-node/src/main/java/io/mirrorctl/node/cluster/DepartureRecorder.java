@@ -9,8 +9,8 @@ import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -22,27 +22,32 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder of when each node departed and whether the node died. Operators need this information. The record also prevents a node's number from being reassigned while the node may just be restarting. The methods block. A failure to record a departure is harmless: the number is reassigned sooner, and the node is not reported as missing.
+ * A recorder of when each node departed and whether the node died. Operators need this information.
+ * The record also prevents a node's number from being reassigned while the node may just be
+ * restarting. The methods block. A failure to record a departure is harmless: the number is
+ * reassigned sooner, and the node is not reported as missing.
+ *
  * @param own the number of this node
  */
 record DepartureRecorder(Store store, int own, InstantSource clock) {
   private static final System.Logger LOG = System.getLogger(DepartureRecorder.class.getName());
-  private static final Duration LIMIT = Duration.ofSeconds(5);
+  private static final Duration TIMEOUT = Duration.ofSeconds(5);
   private static final String WHAT = "the last-seen times of the nodes";
 
   /**
-   * Records the death of another node. Only one of the surviving nodes writes the record, and nodes of earlier releases never write it.
+   * Records the death of another node. Only one of the surviving nodes writes the record, and nodes
+   * of earlier releases never write it.
    */
   void died(Incarnation dead) {
     int number = dead.node();
     try {
-      ClusterRoster roll = Await.answer(ClusterRoster.read(store), LIMIT, WHAT);
+      ClusterRoster roll = Await.answer(ClusterRoster.read(store), TIMEOUT, WHAT);
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         update(seen -> seen.withLost(number, clock.millis()));
         // This method and ejected() both write and then read, so at least one of the two sees the
         // other's write.
-        if (Await.answer(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
+        if (Await.answer(store.read(ejection(dead)), TIMEOUT, WHAT).isPresent()) {
           var _ = clearLost(number);
         }
       }
@@ -52,13 +57,14 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /**
-   * Records that an operator has ejected a node. The node is then not expected to return, even if its death is recorded after this call.
+   * Records that an operator has ejected a node. The node is then not expected to return, even if
+   * its death is recorded after this call.
    */
   void ejected(Incarnation victim) {
     try {
       var mark = new StoreOp.Create(ejection(victim), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
       // The entry may already exist.
-      CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT);
+      CommitResult _ = Await.answer(store.commit(List.of(mark)), TIMEOUT, WHAT);
       var _ = clearLost(victim.node());
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
@@ -88,18 +94,18 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /** Returns the nodes that have a name but are not in the cluster. */
-  static List<AwayNode> away(Membership membership) throws IOException {
+  static List<OfflineNode> away(Membership membership) throws IOException {
     Store store = membership.store();
-    NodeNumbers known = NodeNames.read(store, LIMIT);
-    LastSeen seen = seen(store);
+    NodeNumberMap known = NodeNameCache.read(store, TIMEOUT);
+    NodeLastSeenTimes seen = seen(store);
     Set<Integer> there =
-        Await.answer(membership.diagnostics(), LIMIT, "the members").peers().stream()
+        Await.answer(membership.diagnostics(), TIMEOUT, "the members").peers().stream()
             .map(peer -> peer.node().node())
             .collect(toSet());
     return known.names().entrySet().stream()
         .filter(named -> !there.contains(named.getKey()))
         .map(named ->
-            new AwayNode(
+            new OfflineNode(
                 named.getValue(),
                 named.getKey(),
                 seen.of(named.getKey()),
@@ -107,34 +113,35 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
         .toList();
   }
 
-  private void update(UnaryOperator<LastSeen> change) throws IOException {
+  private void update(UnaryOperator<NodeLastSeenTimes> change) throws IOException {
     boolean kept = false;
     while (!kept) {
-      Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
+      Optional<StoreEntry> entry = Await.answer(store.read(NodeLastSeenTimes.PATH), TIMEOUT, WHAT);
       if (entry.isEmpty()) {
         return; // No node of this release has claimed a number.
       }
-      LastSeen seen = change.apply(decode(entry.get()));
+      NodeLastSeenTimes seen = change.apply(decode(entry.get()));
       kept =
           Await.answer(
                   store.commit(
                       List.of(
-                          new StoreOp.Put(LastSeen.PATH, seen.encode(), entry.get().version()))),
-                  LIMIT,
+                          new StoreOp.Put(
+                              NodeLastSeenTimes.PATH, seen.encode(), entry.get().version()))),
+                  TIMEOUT,
                   WHAT)
               instanceof CommitResult.Committed;
     }
   }
 
   /** Reads the stored last-seen times. */
-  static LastSeen seen(Store store) throws IOException {
-    Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
-    return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;
+  static NodeLastSeenTimes seen(Store store) throws IOException {
+    Optional<StoreEntry> entry = Await.answer(store.read(NodeLastSeenTimes.PATH), TIMEOUT, WHAT);
+    return entry.isPresent() ? decode(entry.get()) : NodeLastSeenTimes.NONE;
   }
 
-  private static LastSeen decode(Entry entry) throws IOException {
+  private static NodeLastSeenTimes decode(StoreEntry entry) throws IOException {
     try {
-      return LastSeen.decode(entry.data());
+      return NodeLastSeenTimes.decode(entry.data());
     } catch (IllegalArgumentException e) {
       throw new IOException(e.getMessage(), e);
     }

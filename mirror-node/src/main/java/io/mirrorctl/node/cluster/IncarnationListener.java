@@ -16,10 +16,11 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * The listener for one incarnation of the node. The listener forwards the incarnation's events in the order in which they occurred.
+ * The listener for one incarnation of the node. The listener forwards the incarnation's events in
+ * the order in which they occurred.
  */
 final class IncarnationListener implements ClusterNode.Listener {
-  private static final Set<HaltCode> PUT_OUT =
+  private static final Set<HaltCode> EXPULSION_CODES =
       Sets.immutableEnumSet(
           HaltCode.SESSION_LOST, HaltCode.EJECTED, HaltCode.REMOVED, HaltCode.OVERTURNED);
 
@@ -39,9 +40,7 @@ final class IncarnationListener implements ClusterNode.Listener {
   private volatile boolean joined;
   private volatile Optional<HaltCode> code = Optional.empty();
 
-  /**
-   * The cause and start time of the current I/O pause.
-   */
+  /** The cause and start time of the current I/O pause. */
   private volatile Optional<Held> hold = Optional.empty();
 
   private record Held(HoldCause cause, long sinceMillis) {}
@@ -72,7 +71,8 @@ final class IncarnationListener implements ClusterNode.Listener {
   }
 
   /**
-   * Returns a future that completes with the reason when the incarnation ends without leaving the cluster cleanly.
+   * Returns a future that completes with the reason when the incarnation ends without leaving the
+   * cluster cleanly.
    */
   CompletableFuture<String> halted() {
     return halted;
@@ -84,10 +84,11 @@ final class IncarnationListener implements ClusterNode.Listener {
   }
 
   /**
-   * Returns whether the incarnation ended because its session expired or the other nodes continued without this node.
+   * Returns whether the incarnation ended because its session expired or the other nodes continued
+   * without this node.
    */
-  boolean isPutOut() {
-    return code.filter(PUT_OUT::contains).isPresent();
+  boolean wasExpelled() {
+    return code.filter(EXPULSION_CODES::contains).isPresent();
   }
 
   void joined() {
@@ -95,20 +96,20 @@ final class IncarnationListener implements ClusterNode.Listener {
   }
 
   /**
-   * Returns the exception for a failed join. If unfenced dead nodes blocked the join, the message includes advice on how to proceed.
+   * Returns the exception for a failed join. If unfenced dead nodes blocked the join, the message
+   * includes advice on how to proceed.
    */
   IOException notJoined(IOException failure) {
     return unfenced.isEmpty()
         ? failure
         : new IOException(
-            ("%s; first start a node that has --fence, or, if you are certain that %s" + " can no longer write, start this node once with --fence exec:true")
+            ("%s; first start a node that has --fence, or, if you are certain that %s"
+                    + " can no longer write, start this node once with --fence exec:true")
                 .formatted(failure.getMessage(), String.join(" and ", unfenced)),
             failure);
   }
 
-  /**
-   * Returns the reason why I/O is paused, or empty if I/O is not paused.
-   */
+  /** Returns the reason why I/O is paused, or empty if I/O is not paused. */
   Optional<ClusterSnapshot.Hold> hold() {
     return hold.map(now -> new ClusterSnapshot.Hold(now.cause(), env.millis() - now.sinceMillis()));
   }

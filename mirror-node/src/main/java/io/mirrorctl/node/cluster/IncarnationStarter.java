@@ -22,15 +22,19 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that starts the successive incarnations of this node. It also keeps the state that outlasts an incarnation: the node's number and the names of all nodes. The caller that obtains an incarnation is responsible for ending it.
+ * The component that starts the successive incarnations of this node. It also keeps the state that
+ * outlasts an incarnation: the node's number and the names of all nodes. The caller that obtains an
+ * incarnation is responsible for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time; the other methods are thread-safe.
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
+ * the other methods are thread-safe.
  */
 final class IncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
 
   /**
-   * The delays between attempts to rejoin. The longest delay is well within the grace period after which the other nodes fence this node.
+   * The delays between attempts to rejoin. The longest delay is well within the grace period after
+   * which the other nodes fence this node.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
@@ -42,11 +46,12 @@ final class IncarnationStarter {
   private final Consumer<ClusterEvent> events;
   private final Executor sequence;
   private final ClusterJoiner entry;
-  private final NodeNames names = new NodeNames();
+  private final NodeNameCache names = new NodeNameCache();
   private volatile int number;
 
   /**
-   * Whether this node may rejoin without asking the arbiter. False after a lost arbitration, until the arbiter lets this node join again.
+   * Whether this node may rejoin without asking the arbiter. False after a lost arbitration, until
+   * the arbiter lets this node join again.
    */
   private boolean mayReturn = true;
 
@@ -183,15 +188,17 @@ final class IncarnationStarter {
   }
 
   /**
-   * Returns the exception for a failed join. The exception is a {@link MembershipLostException} if a retry may succeed.
+   * Returns the exception for a failed join. The exception is a {@link MembershipLostException} if
+   * a retry may succeed.
    */
   private IOException failed(IncarnationListener life, IOException why) {
     mayReturn = !life.hasLostArbitration();
-    return life.isPutOut() ? new MembershipLostException(why.getMessage(), why) : why;
+    return life.wasExpelled() ? new MembershipLostException(why.getMessage(), why) : why;
   }
 
   /**
-   * Leaves the cluster cleanly. If this node were declared dead instead, the other nodes would fence it by name, and its number may now belong to a different node's name.
+   * Leaves the cluster cleanly. If this node were declared dead instead, the other nodes would
+   * fence it by name, and its number may now belong to a different node's name.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = LeaveWatchdog.start(node, config.node(), env)) {
@@ -211,16 +218,17 @@ final class IncarnationStarter {
    * absent, and its number may be reassigned.
    */
   private void checkNumber(ClusterNode node) throws IOException {
-    String owner = NodeNames.read(node.membership().store()).nameOf(number);
+    String owner = NodeNameCache.read(node.membership().store()).nameOf(number);
     if (!owner.equals(config.node())) {
       throw new IOException(
-          "number %d went to node %s before this node had joined; try again"
+          "node number %d was assigned to node %s before this node had joined; try again"
               .formatted(number, owner));
     }
   }
 
   /**
-   * Logs the session timeout, and warns about cluster settings that override or conflict with the node's configuration.
+   * Logs the session timeout, and warns about cluster settings that override or conflict with the
+   * node's configuration.
    */
   private void logRules(Diagnostics joined) {
     logTimeout(joined.sessionTimeout());
@@ -256,7 +264,7 @@ final class IncarnationStarter {
     if (fencing.required() && config.fence().isEmpty()) {
       LOG.log(
           Level.WARNING,
-          "node {0} has no --fence; fencing in cluster {1}: {2}",
+          "node {0} was started without --fence; the fencing policy of cluster {1} is: {2}",
           config.node(),
           config.cluster(),
           fencing.text());
@@ -269,7 +277,8 @@ final class IncarnationStarter {
   }
 
   /**
-   * Returns the name of a node that is to be fenced. The lookup works even while this node is still joining.
+   * Returns the name of a node that is to be fenced. The lookup works even while this node is still
+   * joining.
    */
   private String nameOfVictim(int node) {
     try {
@@ -279,12 +288,13 @@ final class IncarnationStarter {
     }
   }
 
-  NodeNames names() {
+  NodeNameCache names() {
     return names;
   }
 
   /**
-   * Returns a recorder of node departures that writes to the given store of the current incarnation.
+   * Returns a recorder of node departures that writes to the given store of the current
+   * incarnation.
    */
   DepartureRecorder farewell(Store present) {
     return new DepartureRecorder(present, number, env.wallClock());

@@ -9,7 +9,8 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that terminates a leaving node if the departure takes too long. The other nodes then treat the node as dead, wait for its lease to expire, and take over its unfinished work.
+ * A watchdog that terminates a leaving node if the departure takes too long. The other nodes then
+ * treat the node as dead, wait for its lease to expire, and take over its unfinished work.
  */
 final class LeaveWatchdog implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(LeaveWatchdog.class.getName());

@@ -1,13 +1,13 @@
 package io.mirrorctl.node.cluster;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.lock.SlotOccupancy;
+import io.mirrorctl.dlm.lock.SlotOccupancyReader;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -21,13 +21,14 @@ import java.util.TreeSet;
 import java.util.function.Function;
 
 /**
- * The blocking procedure that looks up a node's number by its name, or assigns a number to the name.
+ * The blocking procedure that looks up a node's number by its name, or assigns a number to the
+ * name.
  */
 record NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
   private static final String WHAT = "the node's number";
 
   /** A node's assigned number, together with the numbers of all nodes. */
-  record Claimed(int number, NodeNumbers numbers) {}
+  record Claimed(int number, NodeNumberMap numbers) {}
 
   Claimed run() throws IOException {
     while (true) {
@@ -43,25 +44,25 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
    * outcome of the commit is unknown.
    */
   private Optional<Claimed> attempt() throws IOException {
-    Optional<Entry> names = Await.answer(store.read(NodeNumbers.PATH), WHAT);
-    Optional<Entry> times = Await.answer(store.read(LastSeen.PATH), WHAT);
-    NodeNumbers known = decoded(names, NodeNumbers::decode, NodeNumbers.NONE);
-    LastSeen seen = decoded(times, LastSeen::decode, LastSeen.NONE);
+    Optional<StoreEntry> names = Await.answer(store.read(NodeNumberMap.PATH), WHAT);
+    Optional<StoreEntry> times = Await.answer(store.read(NodeLastSeenTimes.PATH), WHAT);
+    NodeNumberMap known = decoded(names, NodeNumberMap::decode, NodeNumberMap.NONE);
+    NodeLastSeenTimes seen = decoded(times, NodeLastSeenTimes::decode, NodeLastSeenTimes.NONE);
     ClusterRoster roll = Await.answer(ClusterRoster.read(store), "the list of cluster members");
     Optional<Integer> own = known.numberOf(name);
     int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
-    NodeNumbers next = own.isPresent() ? known : known.with(number, name);
+    NodeNumberMap next = own.isPresent() ? known : known.with(number, name);
 
     // A node that has a number records its presence in the same commit, so that it keeps the
     // number.
     List<StoreOp> ops = new ArrayList<>();
     ops.add(
         own.isPresent()
-            ? new StoreOp.Check(NodeNumbers.PATH, names.orElseThrow().version())
-            : write(NodeNumbers.PATH, next.encode(), names));
+            ? new StoreOp.Check(NodeNumberMap.PATH, names.orElseThrow().version())
+            : write(NodeNumberMap.PATH, next.encode(), names));
     var there = new TreeSet<>(roll.nodes());
     there.add(number);
-    ops.add(write(LastSeen.PATH, seen.with(there, clock.millis()).encode(), times));
+    ops.add(write(NodeLastSeenTimes.PATH, seen.with(there, clock.millis()).encode(), times));
     if (own.isEmpty() && known.names().containsKey(number)) {
       roll.unchanged().ifPresent(ops::add);
     }
@@ -77,16 +78,16 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     }
   }
 
-  private static StoreOp write(String path, Bytes data, Optional<Entry> before) {
+  private static StoreOp write(String path, Bytes data, Optional<StoreEntry> before) {
     return before.isPresent()
         ? new StoreOp.Put(path, data, before.get().version())
         : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private static <T> T decoded(Optional<Entry> entry, Function<Bytes, T> decoder, T none)
+  private static <T> T decoded(Optional<StoreEntry> entry, Function<Bytes, T> decoder, T none)
       throws IOException {
     try {
-      return entry.map(Entry::data).map(decoder).orElse(none);
+      return entry.map(StoreEntry::data).map(decoder).orElse(none);
     } catch (IllegalArgumentException e) {
       throw new IOException("the names of the nodes cannot be read: " + e.getMessage(), e);
     }
@@ -101,7 +102,8 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     return number;
   }
 
-  private int choose(NodeNumbers known, LastSeen seen, ClusterRoster roll) throws IOException {
+  private int choose(NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll)
+      throws IOException {
     Optional<Integer> free = known.free();
     if (wanted.isPresent()) {
       int number = wanted.getAsInt();
@@ -124,26 +126,26 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
                 ("all %d node numbers are assigned, and none can be reassigned to node"
                         + " %s now: %s; try again when one of those nodes has been down for %d s")
                     .formatted(
-                        NodeNumbers.HIGHEST,
+                        NodeNumberMap.HIGHEST,
                         name,
                         reuse.obstacles(),
                         NodeNumberReuse.RESTART.toSeconds())));
   }
 
-  private NodeNumberReuse reuse(NodeNumbers known, LastSeen seen, ClusterRoster roll)
+  private NodeNumberReuse reuse(NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll)
       throws IOException {
     if (!roll.unaware().isEmpty()) {
       throw refused(
           ("all %d node numbers are assigned, and none can be reassigned while nodes of"
                   + " an earlier release are in the cluster: %s; restart them with this release")
               .formatted(
-                  NodeNumbers.HIGHEST,
+                  NodeNumberMap.HIGHEST,
                   String.join(", ", roll.unaware().stream().sorted().map(known::nameOf).toList())));
     }
     return new NodeNumberReuse(
         known,
         roll,
-        Await.answer(SlotOccupancy.read(store), "the slots of the nodes"),
+        Await.answer(SlotOccupancyReader.read(store), "the slots of the nodes"),
         seen,
         clock.millis());
   }

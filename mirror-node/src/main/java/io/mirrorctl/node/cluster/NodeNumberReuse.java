@@ -13,20 +13,25 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * The policy that decides which node number may be reassigned to a new name when all numbers are taken. A number is eligible if its node is offline and has no slot that needs a takeover. The node that has been offline longest is chosen first. The new node has a higher incarnation number than the old node, so a fence against the old node does not block the new node.
+ * The policy that decides which node number may be reassigned to a new name when all numbers are
+ * taken. A number is eligible if its node is offline and has no slot that needs a takeover. The
+ * node that has been offline longest is chosen first. The new node has a higher incarnation number
+ * than the old node, so a fence against the old node does not block the new node.
+ *
  * @param roll the nodes in the cluster; a node remains listed until it is confirmed dead and fenced
  * @param tenures the arrays in which each node has a slot, or has left a slot that needs a takeover
  * @param now the wall-clock time in milliseconds
  */
 record NodeNumberReuse(
-    NodeNumbers known,
+    NodeNumberMap known,
     ClusterRoster roll,
     Map<Integer, Set<String>> tenures,
-    LastSeen seen,
+    NodeLastSeenTimes seen,
     long now) {
 
   /**
-   * How long a node must be offline before its number is reassigned. A node that was seen more recently may merely be restarting.
+   * How long a node must be offline before its number is reassigned. A node that was seen more
+   * recently may merely be restarting.
    */
   static final Duration RESTART = Duration.ofSeconds(30);
 

@@ -11,11 +11,14 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * A report on how the nodes of a cluster agree on the membership. The component names are the keys of the report's JSON form.
+ * A report on how the nodes of a cluster agree on the membership. The component names are the keys
+ * of the report's JSON form.
+ *
  * @param stage the stage of the regroup in progress, or {@code STABLE}
  * @param cause the cause of the current or last regroup
  * @param owner the owner of the quorum
- * @param winner the winner of the arbitration in the current or last regroup, if there was an arbitration
+ * @param winner the winner of the arbitration in the current or last regroup, if there was an
+ *     arbitration
  * @param arbiters the nodes that have an arbiter
  * @param without the nodes that have no arbiter, or do not report one
  */

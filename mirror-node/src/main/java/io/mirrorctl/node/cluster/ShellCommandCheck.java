@@ -2,7 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;
@@ -19,7 +19,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
- * A shell command that is used as a yes-or-no check, where exit status 0 means yes. The command receives no input, and its output is discarded except for the last line of its standard error.
+ * A shell command that is used as a yes-or-no check, where exit status 0 means yes. The command
+ * receives no input, and its output is discarded except for the last line of its standard error.
+ *
  * @param name the name of the command in messages, as in "the fence command"
  * @param limit the timeout after which the command and all its descendants are killed
  * @param io the executor that reads the command's standard error
@@ -93,7 +95,7 @@ record ShellCommandCheck(String name, String command, Duration limit, Executor i
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    return PlainText.of(
+    return TerminalTextEscaper.of(
         last.length() > MAX_REASON_LENGTH ? last.substring(0, MAX_REASON_LENGTH) : last);
   }
 }

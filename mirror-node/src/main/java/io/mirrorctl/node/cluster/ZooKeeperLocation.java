@@ -7,7 +7,10 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.util.Optional;
 
 /**
- * The location of clusters in ZooKeeper. The text form is a comma-separated list of {@code host:port}, followed by the root path unless it is the default, as in {@code a:2181,b:2181/mirrors}.
+ * The location of clusters in ZooKeeper. The text form is a comma-separated list of {@code
+ * host:port}, followed by the root path unless it is the default, as in {@code
+ * a:2181,b:2181/mirrors}.
+ *
  * @param servers a comma-separated list of {@code host:port}
  * @param root the path of the znode below which each cluster has a znode with its name
  */

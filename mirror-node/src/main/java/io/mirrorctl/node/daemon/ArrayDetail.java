@@ -89,12 +89,16 @@ public record ArrayDetail(
 
   /**
    * A member disk of an array.
+   *
    * @param index the member's role, or -1 for spares and faulty disks
    * @param state in-sync, recovering, replacing, spare or faulty
    * @param readErrors the number of read errors since assembly
-   * @param badBytes the number of bytes in the member's bad-block log; I/O to those bytes uses the other members
+   * @param badBytes the number of bytes in the member's bad-block log; I/O to those bytes uses the
+   *     other members
    * @param cause the reason why the member is faulty
-   * @param wrongBlocks the number of 4096-byte blocks that failed their checksum on this disk but passed on another disk, as counted by this node since assembly. A value of 0 is omitted from the JSON for compatibility with older readers
+   * @param wrongBlocks the number of 4096-byte blocks that failed their checksum on this disk but
+   *     passed on another disk, as counted by this node since assembly. A value of 0 is omitted
+   *     from the JSON for compatibility with older readers
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)
   public record Member(

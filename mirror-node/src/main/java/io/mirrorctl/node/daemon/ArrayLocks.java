@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOwner;
 import io.mirrorctl.dlm.lock.LockTable;
-import io.mirrorctl.dlm.lock.Owner;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -24,14 +24,20 @@ import java.util.function.IntFunction;
 public record ArrayLocks(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * One node's lock or request on a resource. Durations are computed from the owner's clock and the queried node's clock, so their accuracy depends on how well those clocks agree. Durations are never negative.
+   * One node's lock or request on a resource. Durations are computed from the owner's clock and the
+   * queried node's clock, so their accuracy depends on how well those clocks agree. Durations are
+   * never negative.
+   *
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
    * @param state granted, converting (holds one mode while waiting for another) or waiting
    * @param place the position in the queue, starting at 1
-   * @param valueValid whether the resource's value block is valid; false after the death of a node that could write the block
+   * @param valueValid whether the resource's value block is valid; false after the death of a node
+   *     that could write the block
    * @param waitMillis the time since the request was queued
-   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect or was queued; the owner may have held the lock for longer
-   * @param behind the nodes that hold the resource or are ahead in the queue, and therefore block this request
+   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect
+   *     or was queued; the owner may have held the lock for longer
+   * @param behind the nodes that hold the resource or are ahead in the queue, and therefore block
+   *     this request
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(
@@ -105,7 +111,7 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
           since(waiting.since()),
           waiting.held().isPresent() ? since(waiting.since()) : OptionalLong.empty(),
           waiting.behind().stream()
-              .sorted(Comparator.comparingInt(Owner::slot))
+              .sorted(Comparator.comparingInt(LockOwner::slot))
               .map(this::displayName)
               .toList());
     }
@@ -114,11 +120,11 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
       return OptionalLong.of(Math.max(0, now.toEpochMilli() - then.toEpochMilli()));
     }
 
-    private String displayName(Owner owner) {
+    private String displayName(LockOwner owner) {
       return nameOf(owner).orElseGet(() -> "the dead node of slot " + owner.slot());
     }
 
-    private Optional<String> nameOf(Owner owner) {
+    private Optional<String> nameOf(LockOwner owner) {
       List<SlotState> slots = table.view().slots();
       return owner.slot() >= slots.size()
           ? Optional.empty()

@@ -7,8 +7,11 @@ import java.util.Optional;
 
 /**
  * A one-line summary of an array.
+ *
  * @param setName the name in the superblocks, or empty if it is unknown
- * @param state one of the states of {@link ArrayDetail}, or one of three others: halted (the node is out of its cluster), path-lost (the node cannot reach the array's disks) or waiting (the array is configured but has not been started yet)
+ * @param state one of the states of {@link ArrayDetail}, or one of three others: halted (the node
+ *     is out of its cluster), path-lost (the node cannot reach the array's disks) or waiting (the
+ *     array is configured but has not been started yet)
  * @param inSync the number of roles that have an in-sync member
  * @param slots the bitmap slots that are in use
  * @param map one character per role: U if the role has an in-sync member, otherwise _

@@ -12,9 +12,7 @@ public final class ControlJson {
 
   private static final int MAX_DEPTH = 16;
 
-  /**
-   * The JSON mapper for both the client and the node. The mapper rejects unknown keys.
-   */
+  /** The JSON mapper for both the client and the node. The mapper rejects unknown keys. */
   public static final JsonMapper MAPPER =
       JsonMapper.builder(
               JsonFactory.builder()

@@ -7,7 +7,9 @@ import java.util.Optional;
 
 /**
  * A report of the damaged, differing and uncertain sectors that are recorded on an array's members.
- * @param wrongBlocks the number of corrupt 4096-byte blocks that each current member has ever returned, by path
+ *
+ * @param wrongBlocks the number of corrupt 4096-byte blocks that each current member has ever
+ *     returned, by path
  * @param checkPositionBytes the offset at which an interrupted check continues, or 0
  * @param savedCopies the directory in which this node has saved discarded copies, if it has any
  */
@@ -16,9 +18,7 @@ public record DamageReport(
     Map<String, Long> wrongBlocks,
     long checkPositionBytes,
     Optional<String> savedCopies) {
-  /**
-   * The empty report, which is used for a node whose release does not record damage.
-   */
+  /** The empty report, which is used for a node whose release does not record damage. */
   public static final DamageReport EMPTY =
       new DamageReport(List.of(), Map.of(), 0, Optional.empty());
 
@@ -29,7 +29,8 @@ public record DamageReport(
     /** The members differ and have not been repaired. */
     DIFFERING,
     /**
-     * A recovery had to choose between differing copies and could not verify which copy was correct.
+     * A recovery had to choose between differing copies and could not verify which copy was
+     * correct.
      */
     UNCERTAIN
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon;
 
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
 import java.util.Optional;
 
@@ -52,7 +52,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
                 disk,
                 replaced ? ", and another takes its place" : "",
                 array.name(),
-                ShellWord.of(disk)),
+                ShellQuoter.of(disk)),
         array);
   }
 

@@ -19,6 +19,6 @@ public record DiskIoReport(String by, Optional<String> reason) {
 
   /** Returns a human-readable notice if Linux AIO is unavailable, and empty otherwise. */
   public Optional<String> notice() {
-    return reason.map("disk I/O uses threads because Linux AIO is refused: "::concat);
+    return reason.map("disk I/O uses threads because Linux AIO is unavailable: "::concat);
   }
 }

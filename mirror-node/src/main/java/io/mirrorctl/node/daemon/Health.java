@@ -30,9 +30,7 @@ public record Health(String node, List<Problem> problems, List<String> stale) {
     return severity() == Severity.INFO ? "ok" : severity().toString();
   }
 
-  /**
-   * Returns a copy with only the problems that the queried node observes directly.
-   */
+  /** Returns a copy with only the problems that the queried node observes directly. */
   public Health local() {
     return new Health(
         node, problems.stream().filter(problem -> problem.nodes().contains(node)).toList(), stale);

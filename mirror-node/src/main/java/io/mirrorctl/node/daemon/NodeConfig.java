@@ -17,8 +17,10 @@ import java.util.function.Consumer;
 
 /**
  * The configuration of a node.
+ *
  * @param name the name of the node
- * @param socket the control socket through which {@code mirrorctl} commands reach the node; if it is empty, commands cannot reach the node
+ * @param socket the control socket through which {@code mirrorctl} commands reach the node; if it
+ *     is empty, commands cannot reach the node
  * @param nbd the addresses at which the arrays are exported over NBD; none if empty
  * @param tls the TLS settings of the NBD server
  * @param diskTls the certificates for disks at {@code nbds://} URLs
@@ -26,10 +28,13 @@ import java.util.function.Consumer;
  * @param arrays the arrays to assemble before the node starts serving
  * @param http the address at which the node reports its status, if any
  * @param scan where the node searches for members, and which additional arrays it starts
- * @param allowed the addresses from which clients and initiators may connect over TCP; any address if empty
+ * @param allowed the addresses from which clients and initiators may connect over TCP; any address
+ *     if empty
  * @param targets the iSCSI configuration
- * @param diskTimeout how long a disk may be unresponsive before an array continues without it; see {@link ArrayOptions}
- * @param settings the startup settings in the form of the configuration file; empty if a program started the node. The node only reports these settings and never acts on them
+ * @param diskTimeout how long a disk may be unresponsive before an array continues without it; see
+ *     {@link ArrayOptions}
+ * @param settings the startup settings in the form of the configuration file; empty if a program
+ *     started the node. The node only reports these settings and never acts on them
  * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
  */
 public record NodeConfig(

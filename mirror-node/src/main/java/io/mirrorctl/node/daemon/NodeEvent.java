@@ -12,6 +12,7 @@ import tools.jackson.databind.node.ObjectNode;
 
 /**
  * An event on a node.
+ *
  * @param time the time in UTC, in ISO 8601 format
  * @param array the affected array; empty if the event concerns the node
  * @param event the name of an {@link EventKind}, or of an event that a later release defines
@@ -19,7 +20,8 @@ import tools.jackson.databind.node.ObjectNode;
  * @param action resync, recovery, check or repair, for events whose names begin with sync-
  * @param node the affected node, for cluster events
  * @param message a human-readable description
- * @param state whether the event describes a condition that began earlier and still exists, rather than a new occurrence
+ * @param state whether the event describes a condition that began earlier and still exists, rather
+ *     than a new occurrence
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record NodeEvent(

@@ -9,9 +9,9 @@ import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonTypeName;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.FencingReport;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.cluster.QuorumReport;
 import io.mirrorctl.node.targets.HeadsStatus;
 import io.mirrorctl.node.targets.TargetChange;
@@ -24,16 +24,22 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * A request that a client sends to a node over the node's control socket. A request is encoded as one line of JSON whose {@code do} key names the request. Disks are named by absolute paths or URLs.
+ * A request that a client sends to a node over the node's control socket. A request is encoded as
+ * one line of JSON whose {@code do} key names the request. Disks are named by absolute paths or
+ * URLs.
  *
- * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the records because the interface is sealed.
+ * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the
+ * type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the
+ * records because the interface is sealed.
+ *
  * @param <A> the type of the node's response
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "do")
 public sealed interface NodeRequest<A> {
 
   /**
-   * A request that changes nothing. {@code mirrorctl why} does not list a query as a running command, even if the query waits.
+   * A request that changes nothing. {@code mirrorctl why} does not list a query as a running
+   * command, even if the query waits.
    */
   sealed interface Query<A> extends NodeRequest<A> {}
 
@@ -68,7 +74,8 @@ public sealed interface NodeRequest<A> {
     }
 
     /**
-     * Returns a copy that sets whether the array is assembled read-only, so that nothing is written to the disks.
+     * Returns a copy that sets whether the array is assembled read-only, so that nothing is written
+     * to the disks.
      */
     public Assemble withReadOnly(boolean value) {
       return new Assemble(array, disks, run, value, force, coherent);
@@ -92,7 +99,8 @@ public sealed interface NodeRequest<A> {
   record Scan() implements NodeRequest<ScanResult> {}
 
   /**
-   * Records a running array so that it starts automatically. A shared array then starts on all nodes.
+   * Records a running array so that it starts automatically. A shared array then starts on all
+   * nodes.
    */
   @JsonTypeName("remember")
   record Remember(String array) implements NodeRequest<Nothing> {
@@ -138,7 +146,9 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Lists all arrays.
-   * @param setNames whether to include the name that is stored in each array's superblocks. Clients of the first release reject these names, and nodes of the first release reject this key
+   *
+   * @param setNames whether to include the name that is stored in each array's superblocks. Clients
+   *     of the first release reject these names, and nodes of the first release reject this key
    */
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
@@ -199,7 +209,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Replaces the member {@code disk} with the disk {@code with}. The old member stays in use until the new disk has been rebuilt.
+   * Replaces the member {@code disk} with the disk {@code with}. The old member stays in use until
+   * the new disk has been rebuilt.
    */
   @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
@@ -233,9 +244,12 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Changes the kind of the array's bitmap.
-   * @param chunkBytes the size that one bit covers; if omitted, the previous size or a size that fits
+   *
+   * @param chunkBytes the size that one bit covers; if omitted, the previous size or a size that
+   *     fits
    * @param slots the number of slots of a clustered bitmap; the default number if omitted
-   * @param force whether to accept disks on which other nodes might not see the same data; nodes of earlier releases reject this key
+   * @param force whether to accept disks on which other nodes might not see the same data; nodes of
+   *     earlier releases reject this key
    */
   @JsonTypeName("change-bitmap")
   record ChangeBitmap(
@@ -276,7 +290,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Turns checksums on or off, or changes which reads are verified. Nodes of earlier releases reject this request.
+   * Turns checksums on or off, or changes which reads are verified. Nodes of earlier releases
+   * reject this request.
+   *
    * @param on whether to enable checksums; empty to leave them unchanged
    * @param verifyReads the reads to verify; if omitted, the previous setting or cached
    */
@@ -292,9 +308,12 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Compares all members and, if requested, makes them identical. The operation stops when its client disconnects. Progress is reported as {@link SyncState}.
+   * Compares all members and, if requested, makes them identical. The operation stops when its
+   * client disconnects. Progress is reported as {@link SyncState}.
+   *
    * @param from the member to copy from; only with {@code repair}
-   * @param mend whether a check rewrites data that checksums prove incorrect; nodes of earlier releases reject this key
+   * @param mend whether a check rewrites data that checksums prove incorrect; nodes of earlier
+   *     releases reject this key
    */
   @JsonTypeName("scrub")
   record Scrub(
@@ -319,9 +338,7 @@ public sealed interface NodeRequest<A> {
       return new Scrub(array, true, from, false);
     }
 
-    /**
-     * Returns a copy that sets whether a check rewrites data that checksums prove incorrect.
-     */
+    /** Returns a copy that sets whether a check rewrites data that checksums prove incorrect. */
     public Scrub withMend(boolean value) {
       return new Scrub(array, repair, from, value);
     }
@@ -342,6 +359,7 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Queries the damage that is recorded for an array.
+   *
    * @param acknowledge whether to clear the uncertain sectors and delete the saved copies first
    */
   @JsonTypeName("damage")
@@ -412,7 +430,9 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Streams events as progress messages of type {@link NodeEvent}. There is no final response.
-   * @param states whether the stream begins with the existing problems, as events with {@link NodeEvent#state} set; older clients do not support such events
+   *
+   * @param states whether the stream begins with the existing problems, as events with {@link
+   *     NodeEvent#state} set; older clients do not support such events
    */
   @JsonTypeName("monitor")
   record Monitor(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean states)
@@ -435,10 +455,11 @@ public sealed interface NodeRequest<A> {
   record Members() implements Query<ClusterMembers> {}
 
   /**
-   * Lists the nodes that were members of the cluster and are now absent. Nodes of earlier releases reject this request.
+   * Lists the nodes that were members of the cluster and are now absent. Nodes of earlier releases
+   * reject this request.
    */
   @JsonTypeName("away-nodes")
-  record AwayNodes() implements Query<List<AwayNode>> {}
+  record AwayNodes() implements Query<List<OfflineNode>> {}
 
   /** Reports whether the node's host can be stopped without interrupting a clustered array. */
   @JsonTypeName("ok-to-stop")
@@ -467,7 +488,7 @@ public sealed interface NodeRequest<A> {
    * arrays and the node.
    */
   @JsonTypeName("why")
-  record Why(Optional<String> array) implements Query<List<Waiter>> {
+  record Why(Optional<String> array) implements Query<List<BlockedOperation>> {
     public Why {
       array.ifPresent(ArrayNames::check);
     }
@@ -475,6 +496,7 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Ejects another node from the cluster.
+   *
    * @param node the name or number of the node to eject
    * @param fenced whether the operator confirms that the node can no longer write
    */
@@ -504,7 +526,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Makes a node, identified by its name or number, the quorum owner. If no node is given, the request releases the ownership.
+   * Makes a node, identified by its name or number, the quorum owner. If no node is given, the
+   * request releases the ownership.
    */
   @JsonTypeName("set-quorum-owner")
   record SetQuorumOwner(Optional<String> node) implements NodeRequest<Outcome> {
@@ -515,7 +538,9 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Stops the clustered arrays and leaves the cluster.
-   * @param shutdown whether the host is about to shut down, in which case the other nodes list this node until its process exits; nodes of earlier releases reject this key
+   *
+   * @param shutdown whether the host is about to shut down, in which case the other nodes list this
+   *     node until its process exits; nodes of earlier releases reject this key
    */
   @JsonTypeName("leave")
   record Leave(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean shutdown)
@@ -577,7 +602,8 @@ public sealed interface NodeRequest<A> {
   record Risks() implements Query<Map<String, List<String>>> {}
 
   /**
-   * Reports how requests are submitted to local disks. Nodes of earlier releases reject this request.
+   * Reports how requests are submitted to local disks. Nodes of earlier releases reject this
+   * request.
    */
   @JsonTypeName("disk-io")
   record DiskIo() implements Query<DiskIoReport> {}

@@ -8,16 +8,20 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A condition that affects the availability or the safety of data. Programs should rely on the code and the severity, because the wording may change in any release.
+ * A condition that affects the availability or the safety of data. Programs should rely on the code
+ * and the severity, because the wording may change in any release.
+ *
  * @param code a code from docs/reference/problems.md; later releases may add codes
- * @param severity critical if data is unavailable or damaged, warning if one more fault could have that effect, and info for planned work
+ * @param severity critical if data is unavailable or damaged, warning if one more fault could have
+ *     that effect, and info for planned work
  * @param array the affected array, or an empty string
  * @param subject the array, disk, node, target or file that has the problem
  * @param nodes the nodes that report the problem
  * @param since when the problem was first observed
  * @param message what is wrong, in complete sentences
  * @param advice the remedy, in complete sentences
- * @param command the command that the advice recommends; {@code NEW} is a placeholder for an empty disk
+ * @param command the command that the advice recommends; {@code NEW} is a placeholder for an empty
+ *     disk
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record Problem(

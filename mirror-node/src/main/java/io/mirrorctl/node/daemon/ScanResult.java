@@ -19,9 +19,7 @@ public record ScanResult(int disks, List<Entry> arrays, List<String> unreadable)
     unreadable = List.copyOf(unreadable);
   }
 
-  /**
-   * The outcome of a scan for one array. Command output uses the name of the constant.
-   */
+  /** The outcome of a scan for one array. Command output uses the name of the constant. */
   public enum Outcome {
     /** The scan has started the array. */
     ASSEMBLED,

@@ -5,6 +5,7 @@ import java.util.Optional;
 
 /**
  * A report of whether a node's host can be stopped now.
+ *
  * @param reasons the reasons why the host must keep running; empty if it can be stopped
  * @param notes the consequences of stopping the host that waiting would not avoid
  */

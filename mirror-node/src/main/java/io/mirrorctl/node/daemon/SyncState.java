@@ -30,7 +30,9 @@ public record SyncState(
   }
 
   /**
-   * Returns the action, followed by the name of the node that performs it if that is another node, as in "recovery by n1". The control socket carries this combined form, because earlier releases reject additional keys.
+   * Returns the action, followed by the name of the node that performs it if that is another node,
+   * as in "recovery by n1". The control socket carries this combined form, because earlier releases
+   * reject additional keys.
    */
   @JsonProperty("action")
   public String description() {
@@ -43,7 +45,8 @@ public record SyncState(
   }
 
   /**
-   * Returns the action without the name of the node that performs it: resync, recovery, check, repair or checksums.
+   * Returns the action without the name of the node that performs it: resync, recovery, check,
+   * repair or checksums.
    */
   @Override
   public String action() {

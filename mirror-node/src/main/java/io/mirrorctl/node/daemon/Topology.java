@@ -8,7 +8,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The nodes and disk servers that a node knows. Commands use the topology so that the user does not have to type addresses.
+ * The nodes and disk servers that a node knows. Commands use the topology so that the user does not
+ * have to type addresses.
+ *
  * @param cluster the name of the node's cluster
  * @param peers the NBD URLs of the other nodes
  * @param disks the URLs of the disk servers, by their short names {@code NODE:EXPORT}

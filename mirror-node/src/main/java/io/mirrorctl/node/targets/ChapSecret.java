@@ -2,8 +2,8 @@ package io.mirrorctl.node.targets;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.block.ShellWord;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -63,21 +63,21 @@ final class ChapSecret {
       throw unusable(
           file,
           "it is not there; write the secret of CHAP user %s into it on each node that serves iSCSI, and run chmod 600 %s"
-              .formatted(proof.user(), ShellWord.of(file.toString())));
+              .formatted(proof.user(), ShellQuoter.of(file.toString())));
     }
     if (!OWNER_PERMISSIONS.containsAll(Files.getPosixFilePermissions(file))) {
       throw unusable(
           file,
           "users other than its owner can access it; run chmod 600 "
-              + ShellWord.of(file.toString()));
+              + ShellQuoter.of(file.toString()));
     }
     String text;
     try {
-      text = SmallFile.readText(file);
+      text = SizeLimitedFileIo.readText(file);
     } catch (CharacterCodingException e) {
       throw unusable(file, "it is not UTF-8 text; write the secret on its only line");
     }
-    String secret = SmallFile.onlyLine(text);
+    String secret = SizeLimitedFileIo.onlyLine(text);
     int bytes = secret.getBytes(UTF_8).length;
     if (secret.indexOf('\n') >= 0 || bytes < MIN_BYTES || bytes > MAX_BYTES) {
       throw unusable(

@@ -4,8 +4,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
-import io.mirrorctl.core.block.SmallFile;
-import io.mirrorctl.scsi.state.LunFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.scsi.state.FileLunStore;
 import io.mirrorctl.scsi.state.LunStore;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
@@ -67,7 +67,7 @@ final class FileTargetStore implements TargetStore {
   private TargetRecord read(Path file) throws IOException {
     TargetRecord target;
     try {
-      target = TargetRecord.decode(SmallFile.readText(file));
+      target = TargetRecord.decode(SizeLimitedFileIo.readText(file));
       checkArgument(
           file.equals(file(target.name())), "it contains the definition of %s", target.name());
     } catch (CharacterCodingException e) {
@@ -94,23 +94,23 @@ final class FileTargetStore implements TargetStore {
         directory,
         PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
     lock();
-    SmallFile.replace(file(target.name()), target.encode().getBytes(UTF_8));
+    SizeLimitedFileIo.replace(file(target.name()), target.encode().getBytes(UTF_8));
   }
 
   @Override
   public void remove(String name) throws IOException {
-    SmallFile.delete(file(name));
-    SmallFile.delete(numbersFile(name));
+    SizeLimitedFileIo.delete(file(name));
+    SizeLimitedFileIo.delete(numbersFile(name));
   }
 
   @Override
-  public FormerLunNumbers numbers(String target) throws IOException {
+  public ReleasedLunNumbers numbers(String target) throws IOException {
     Path file = numbersFile(target);
     if (!Files.exists(file)) {
-      return FormerLunNumbers.NONE;
+      return ReleasedLunNumbers.NONE;
     }
     try {
-      return FormerLunNumbers.decode(SmallFile.readText(file));
+      return ReleasedLunNumbers.decode(SizeLimitedFileIo.readText(file));
     } catch (CharacterCodingException | IllegalArgumentException e) {
       throw new IOException(
           ("%s, which records previously used LUN numbers, cannot be used: %s; restore it"
@@ -122,8 +122,8 @@ final class FileTargetStore implements TargetStore {
   }
 
   @Override
-  public void putNumbers(String target, FormerLunNumbers numbers) throws IOException {
-    SmallFile.replace(numbersFile(target), numbers.encode().getBytes(UTF_8));
+  public void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
+    SizeLimitedFileIo.replace(numbersFile(target), numbers.encode().getBytes(UTF_8));
   }
 
   private Path numbersFile(String target) {
@@ -132,7 +132,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public LunStore lun(UUID array) {
-    return new LunFile(lunFile(array));
+    return new FileLunStore(lunFile(array));
   }
 
   @Override
@@ -141,7 +141,7 @@ final class FileTargetStore implements TargetStore {
     if (!Files.exists(file)) {
       return 0;
     }
-    String text = SmallFile.readText(file).strip();
+    String text = SizeLimitedFileIo.readText(file).strip();
     if (!text.matches("\\d{1,18}")) {
       throw unusable(file, "\"%s\" is not a number".formatted(text));
     }
@@ -150,7 +150,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void lastCard(UUID array, long number) throws IOException {
-    SmallFile.replace(cardFile(array), "%d\n".formatted(number).getBytes(UTF_8));
+    SizeLimitedFileIo.replace(cardFile(array), "%d\n".formatted(number).getBytes(UTF_8));
   }
 
   private Path cardFile(UUID array) {
@@ -159,7 +159,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void removeLun(UUID array) throws IOException {
-    SmallFile.delete(lunFile(array));
+    SizeLimitedFileIo.delete(lunFile(array));
   }
 
   private Path lunFile(UUID array) {

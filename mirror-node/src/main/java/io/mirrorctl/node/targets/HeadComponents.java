@@ -8,9 +8,11 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head, in dependency order. The components start in this order and stop in the reverse order.
+ * The components of a head, in dependency order. The components start in this order and stop in the
+ * reverse order.
  *
- * <p>Threading: only one thread at a time may start and stop the components; any thread may query their status.
+ * <p>Threading: only one thread at a time may start and stop the components; any thread may query
+ * their status.
  */
 final class HeadComponents {
   private final ImmutableList<Component> all;
@@ -38,7 +40,8 @@ final class HeadComponents {
   }
 
   /**
-   * Starts the components up to and including the named component, skipping those that are already started. If a component fails to start, the later components are not started.
+   * Starts the components up to and including the named component, skipping those that are already
+   * started. If a component fails to start, the later components are not started.
    */
   void startThrough(String last) throws IOException {
     for (int i = begun; i <= at(last); i++) {
@@ -49,7 +52,8 @@ final class HeadComponents {
   }
 
   /**
-   * Stops the components in reverse order, down to and including the named component. If a component fails to stop, the others are still stopped.
+   * Stops the components in reverse order, down to and including the named component. If a
+   * component fails to stop, the others are still stopped.
    */
   void stopThrough(String first) throws IOException {
     int left = Math.min(begun, at(first));

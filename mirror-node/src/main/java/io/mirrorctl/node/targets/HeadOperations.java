@@ -134,7 +134,7 @@ public final class HeadOperations {
    */
   public String prefer(String array, String head) throws CommandException {
     LogicalUnitFactory.Unit lun = lun(array);
-    HeadEntry to = find(head).entry();
+    HeadRegistration to = find(head).entry();
     HeadRoles before = lun.state().record().roles();
     // A head that is already preferred may have given up the mastership, in which case the LUN
     // fails back to that head.
@@ -167,7 +167,7 @@ public final class HeadOperations {
   }
 
   /** Returns the head with the given name or number. */
-  Heads.Head find(String named) throws CommandException {
+  HeadsSnapshot.Head find(String named) throws CommandException {
     return roster.heads().all().values().stream()
         .filter(head ->
             head.entry().node().equals(named)
@@ -180,7 +180,7 @@ public final class HeadOperations {
   }
 
   /** Makes the LUNs that prefer the given head prefer their current master instead. */
-  void clearPreference(HeadEntry gone) throws CommandException {
+  void clearPreference(HeadRegistration gone) throws CommandException {
     Map<String, String> reasons =
         forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));
     if (!reasons.isEmpty()) {

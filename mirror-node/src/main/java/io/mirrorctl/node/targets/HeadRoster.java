@@ -10,57 +10,57 @@ import java.util.Optional;
  */
 final class HeadRoster {
   private final int group;
-  private final SharedTargets store;
-  private volatile Heads heads = Heads.NONE;
+  private final ClusterTargetStore store;
+  private volatile HeadsSnapshot heads = HeadsSnapshot.NONE;
 
-  /**
-   * The entry that this head last published to the other heads.
-   */
-  private Optional<HeadEntry> published = Optional.empty();
+  /** The entry that this head last published to the other heads. */
+  private Optional<HeadRegistration> published = Optional.empty();
 
   /**
    * Creates an empty roster.
    *
    * @param group the tag of this head's portal group
    */
-  HeadRoster(int group, SharedTargets store) {
+  HeadRoster(int group, ClusterTargetStore store) {
     this.group = group;
     this.store = store;
   }
 
   /**
-   * Returns the current snapshot of the heads. The same object is returned as long as nothing has changed, because each SCSI command checks for changes.
+   * Returns the current snapshot of the heads. The same object is returned as long as nothing has
+   * changed, because each SCSI command checks for changes.
    */
-  Heads heads() {
+  HeadsSnapshot heads() {
     return heads;
   }
 
   /**
-   * Returns a snapshot of the heads that also reflects the nodes that have died since the last refresh.
+   * Returns a snapshot of the heads that also reflects the nodes that have died since the last
+   * refresh.
    */
-  Heads living() {
+  HeadsSnapshot living() {
     return heads.without(store::isGone);
   }
 
   /** Adopts the entries that the other heads have published. */
-  synchronized void updateOthers(Heads now) {
-    Heads.Head own = heads.all().get(group);
+  synchronized void updateOthers(HeadsSnapshot now) {
+    HeadsSnapshot.Head own = heads.all().get(group);
     update(own == null ? now : now.with(own.entry()));
   }
 
   /** Updates this head's own entry locally. */
-  synchronized void updateSelf(HeadEntry entry) {
+  synchronized void updateSelf(HeadRegistration entry) {
     update(living().with(entry));
   }
 
-  private void update(Heads now) {
+  private void update(HeadsSnapshot now) {
     if (!now.equals(heads)) {
       heads = now;
     }
   }
 
   /** Updates this head's own entry and publishes it to all heads. */
-  void publish(HeadEntry entry) throws IOException {
+  void publish(HeadRegistration entry) throws IOException {
     updateSelf(entry);
     if (!published.equals(Optional.of(entry))) {
       store.publish(entry);

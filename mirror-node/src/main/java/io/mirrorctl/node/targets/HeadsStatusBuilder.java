@@ -18,7 +18,7 @@ import java.util.stream.Stream;
 /** A builder for one head's status report on all heads and on the LUNs that they serve jointly. */
 final class HeadsStatusBuilder {
   private final String self;
-  private final Heads heads;
+  private final HeadsSnapshot heads;
   private final Map<Long, String> dying;
   private final List<HeadsStatus.Lun> luns = new ArrayList<>();
   private final Set<String> modes = new HashSet<>();
@@ -36,7 +36,8 @@ final class HeadsStatusBuilder {
    *
    * @param dying the incarnations whose death is not yet confirmed, with the reasons
    */
-  HeadsStatusBuilder(String self, Heads heads, ServedTargets served, Map<Long, String> dying) {
+  HeadsStatusBuilder(
+      String self, HeadsSnapshot heads, ServedTargets served, Map<Long, String> dying) {
     this.self = self;
     this.heads = heads;
     this.dying = dying;
@@ -63,7 +64,7 @@ final class HeadsStatusBuilder {
     roles.preferred().ifPresent(preferred::add);
     String name = unit.medium().name();
     boolean isLost = unit.state().isLost();
-    List<Heads.Head> able = living().filter(head -> head.has(array)).toList();
+    List<HeadsSnapshot.Head> able = living().filter(head -> head.has(array)).toList();
     if (isLost) {
       redundancyProblems.add(name + " is not served");
     } else if (able.size() < 2) {
@@ -85,7 +86,7 @@ final class HeadsStatusBuilder {
     return luns;
   }
 
-  private Stream<Heads.Head> living() {
+  private Stream<HeadsSnapshot.Head> living() {
     return heads.all().values().stream()
         .filter(head -> head.isUp() && !dying.containsKey(head.entry().incarnation()));
   }
@@ -101,7 +102,7 @@ final class HeadsStatusBuilder {
    * advertise to hosts.
    */
   private Optional<String> unadvertisedHeads() {
-    List<String> nodes = Heads.of(living().toList()).withoutAddress();
+    List<String> nodes = HeadsSnapshot.of(living().toList()).withoutAddress();
     return nodes.isEmpty()
         ? Optional.empty()
         : Optional.of(
@@ -135,7 +136,7 @@ final class HeadsStatusBuilder {
         link.map(now -> status(now, other)));
   }
 
-  private HeadsStatus.Head status(Heads.Head head) {
+  private HeadsStatus.Head status(HeadsSnapshot.Head head) {
     int group = head.entry().group();
     Optional<String> waiting =
         Optional.ofNullable(dying.get(head.entry().incarnation())).filter(_ -> head.isUp());

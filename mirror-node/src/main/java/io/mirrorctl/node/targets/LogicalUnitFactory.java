@@ -3,8 +3,8 @@ package io.mirrorctl.node.targets;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.HeadGates;
-import io.mirrorctl.ha.SharedGate;
+import io.mirrorctl.ha.ClusterLunGate;
+import io.mirrorctl.ha.ClusterLunGateManager;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.ScsiTarget;
@@ -22,13 +22,16 @@ import java.util.function.Supplier;
  * A factory for SCSI targets and their logical units.
  *
  * <p>Threading: one thread at a time.
- * @param gates the cluster locks through which this head shares LUN records, or empty on a standalone node
- * @param groups returns the port groups of an array that is served in a given mode; empty for failover targets, which have a single head
+ *
+ * @param gates the cluster locks through which this head shares LUN records, or empty on a
+ *     standalone node
+ * @param groups returns the port groups of an array that is served in a given mode; empty for
+ *     failover targets, which have a single head
  */
 record LogicalUnitFactory(
-    LunArrays arrays,
+    LunArrayProvider arrays,
     TargetStore store,
-    Optional<HeadGates> gates,
+    Optional<ClusterLunGateManager> gates,
     Optional<BiFunction<UUID, TargetMode, PortGroups>> groups,
     Env env) {
   private static final System.Logger LOG = System.getLogger(LogicalUnitFactory.class.getName());
@@ -71,11 +74,12 @@ record LogicalUnitFactory(
   }
 
   /**
-   * Opens a logical unit. From then on, only iSCSI initiators write to the unit's array, unless the LUN is shared with NBD clients.
+   * Opens a logical unit. From then on, only iSCSI initiators write to the unit's array, unless the
+   * LUN is shared with NBD clients.
    */
   Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();
-    var card = new LunLabelKeeper(arrays.cards(), store, target, lun);
+    var card = new LunLabelUpdater(arrays.cards(), store, target, lun);
     Closer rest = Closer.create(); // Closes the resources in reverse order.
     LunState state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
     BlockDevice medium =
@@ -91,9 +95,9 @@ record LogicalUnitFactory(
     return new Unit(logical, state, heads, medium, card::foreignLabel, rest);
   }
 
-  private LunState openJoint(UUID array, LunLabelKeeper card, Closer rest) throws IOException {
-    HeadGates heads = gates.orElseThrow();
-    LunState state = SharedGate.open(heads, array, card.fallbackIdentity());
+  private LunState openJoint(UUID array, LunLabelUpdater card, Closer rest) throws IOException {
+    ClusterLunGateManager heads = gates.orElseThrow();
+    LunState state = ClusterLunGate.open(heads, array, card.fallbackIdentity());
     rest.register(() -> {
       if (heads.hasLease()) {
         state.close();
@@ -105,7 +109,7 @@ record LogicalUnitFactory(
     return state;
   }
 
-  private LunState openAlone(TargetRecord.Lun lun, LunLabelKeeper card, Closer rest)
+  private LunState openAlone(TargetRecord.Lun lun, LunLabelUpdater card, Closer rest)
       throws IOException {
     UUID array = lun.arrayUuid();
     if (!lun.sharedWithNbd()) {
@@ -121,7 +125,7 @@ record LogicalUnitFactory(
           LunState.LOST);
     }
     if (gates.isPresent()) {
-      HeadGates.Restorer restorer = state::restore;
+      ClusterLunGateManager.Restorer restorer = state::restore;
       gates.get().onLoss(array, restorer);
       rest.register(() -> gates.get().forget(array, restorer));
     }
@@ -129,7 +133,10 @@ record LogicalUnitFactory(
   }
 
   /**
-   * Releases an array after it has been unmapped and its logical unit has been closed. With a single head, other clients may write to the array immediately. With several heads, each head allows NBD writes again when it applies the unmap. The LUN record remains until all heads have applied the unmap.
+   * Releases an array after it has been unmapped and its logical unit has been closed. With a
+   * single head, other clients may write to the array immediately. With several heads, each head
+   * allows NBD writes again when it applies the unmap. The LUN record remains until all heads have
+   * applied the unmap.
    */
   void release(TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();
@@ -145,6 +152,6 @@ record LogicalUnitFactory(
     if (!isJoint()) {
       store.removeLun(array);
     }
-    LunLabelKeeper.markUnmapped(arrays.cards(), store, array);
+    LunLabelUpdater.markUnmapped(arrays.cards(), store, array);
   }
 }

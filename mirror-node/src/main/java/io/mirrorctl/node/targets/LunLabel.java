@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.core.format.NoteArea.Note;
+import io.mirrorctl.core.format.ArrayNoteArea.Note;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordCodec;
 import java.io.IOException;
@@ -56,7 +56,9 @@ public record LunLabel(
   }
 
   /**
-   * Returns the label that remains after an unmap. The owner field is set to "nobody", as earlier releases require. The last owner is appended to the target field, which earlier releases ignore in an unmapped label.
+   * Returns the label that remains after an unmap. The owner field is set to "nobody", as earlier
+   * releases require. The last owner is appended to the target field, which earlier releases ignore
+   * in an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -84,7 +86,8 @@ public record LunLabel(
   }
 
   /**
-   * Encodes the block sizes and the stale flag as attribute bits. These fields are kept out of the label's text, because earlier releases would reject them there.
+   * Encodes the block sizes and the stale flag as attribute bits. These fields are kept out of the
+   * label's text, because earlier releases would reject them there.
    */
   public int attributes() {
     int sizes =
@@ -97,7 +100,9 @@ public record LunLabel(
   }
 
   /**
-   * Reads the label from the note that is stored on an array's disks. Returns empty if the note is empty.
+   * Reads the label from the note that is stored on an array's disks. Returns empty if the note is
+   * empty.
+   *
    * @param stale whether the note's seal shows that another program has used the array
    * @throws IOException if the text or the block sizes are invalid
    */
@@ -135,7 +140,8 @@ public record LunLabel(
   }
 
   /**
-   * Returns whether the LUN belonged to a cluster. A cluster stores the reservations in ZooKeeper, so its labels do not record them.
+   * Returns whether the LUN belonged to a cluster. A cluster stores the reservations in ZooKeeper,
+   * so its labels do not record them.
    */
   boolean isOfCluster() {
     return owner.startsWith(OF_CLUSTER);

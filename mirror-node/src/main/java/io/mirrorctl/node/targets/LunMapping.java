@@ -20,11 +20,11 @@ final class LunMapping {
 
   private final ServedTargets served;
   private final TargetStore store;
-  private final LunArrays arrays;
+  private final LunArrayProvider arrays;
   private final ServedTarget target;
   private final TargetRecord record;
   private final TargetChange.Map wanted;
-  private final LunArrays.ArrayProperties array;
+  private final LunArrayProvider.ArrayProperties array;
 
   /**
    * Prepares the operation.
@@ -35,7 +35,7 @@ final class LunMapping {
       ServedTargets served,
       ServedTarget target,
       TargetChange.Map wanted,
-      LunArrays.ArrayProperties array) {
+      LunArrayProvider.ArrayProperties array) {
     this.served = served;
     this.store = served.store();
     this.arrays = served.source().arrays();
@@ -56,8 +56,8 @@ final class LunMapping {
   String make(Supplier<List<String>> connected, ServedTargets.PersistAction beforeOthersKnow)
       throws IOException {
     UUID uuid = array.uuid();
-    FormerLunNumbers numbers = store.numbers(record.name());
-    var origin = new LunOrigin(served.source(), wanted, uuid);
+    ReleasedLunNumbers numbers = store.numbers(record.name());
+    var origin = new LunLabelImporter(served.source(), wanted, uuid);
     LunRecord first = origin.firstRecord();
     int number = number(numbers, origin, connected.get());
     TargetRecord.Lun lun = createLun(number, origin.blocks());
@@ -105,14 +105,14 @@ final class LunMapping {
 
   /** Writes the LUN label to the array's disks. */
   private void writeLabel(LunLabel card) throws IOException {
-    Optional<LunLabels.LabelStorage> place = arrays.cards().of(array.uuid());
+    Optional<LunLabelStore.LabelStorage> place = arrays.cards().of(array.uuid());
     if (place.isPresent()) {
-      LunLabelKeeper.replace(place.get(), store, array.uuid(), Optional.of(card));
+      LunLabelUpdater.replace(place.get(), store, array.uuid(), Optional.of(card));
     }
   }
 
   /** Returns a free LUN number that no host can still associate with another array. */
-  private int number(FormerLunNumbers numbers, LunOrigin origin, List<String> connected)
+  private int number(ReleasedLunNumbers numbers, LunLabelImporter origin, List<String> connected)
       throws CommandException {
     int number;
     if (wanted.lun().isPresent()) {
@@ -140,7 +140,8 @@ final class LunMapping {
   }
 
   /**
-   * Returns the array's former LUN number, by which hosts know it. Throws if another array now has that number, because the operator must then decide what to do.
+   * Returns the array's former LUN number, by which hosts know it. Throws if another array now has
+   * that number, because the operator must then decide what to do.
    */
   private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.HeadRoles;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunState;
@@ -16,15 +16,19 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The component that ensures that each LUN has a master. The LUN record alone determines which head is the master. The record changes only when two conditions hold. No head has a command in flight that was admitted under the old record, and the unfinished work of any dead head has been taken over.
+ * The component that ensures that each LUN has a master. The LUN record alone determines which head
+ * is the master. The record changes only when two conditions hold. No head has a command in flight
+ * that was admitted under the old record, and the unfinished work of any dead head has been taken
+ * over.
  *
- * <p>Threading: one thread calls {@link #look}, and any thread may call the other methods.
+ * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
  */
 final class MasterElection {
   private static final System.Logger LOG = System.getLogger(MasterElection.class.getName());
 
   /**
-   * How long a head waits after becoming available again before it takes a LUN back from a less suitable master.
+   * How long a head waits after becoming available again before it takes a LUN back from a less
+   * suitable master.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
@@ -32,7 +36,7 @@ final class MasterElection {
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
   private final int own;
-  private final Supplier<Heads> heads;
+  private final Supplier<HeadsSnapshot> heads;
   private final Env env;
   private final Map<UUID, LunElection> elections = new ConcurrentHashMap<>();
 
@@ -42,23 +46,25 @@ final class MasterElection {
    * @param own the tag of this head's portal group
    * @param heads supplies the current heads
    */
-  MasterElection(int own, Supplier<Heads> heads, Env env) {
+  MasterElection(int own, Supplier<HeadsSnapshot> heads, Env env) {
     this.own = own;
     this.heads = heads;
     this.env = env;
   }
 
   /**
-   * Checks each LUN, and starts to make this head its master where that is due. Does not wait for the result.
+   * Checks each LUN, and starts to make this head its master where that is due. Does not wait for
+   * the result.
    */
-  void look(Map<UUID, LogicalUnitFactory.Unit> units) {
+  void checkMasters(Map<UUID, LogicalUnitFactory.Unit> units) {
     elections.keySet().retainAll(units.keySet());
     units.forEach((array, unit) ->
-        elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).look());
+        elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).checkMasters());
   }
 
   /**
-   * Waits until this head's attempt to become the master of a LUN has ended. Returns immediately if no attempt is in progress.
+   * Waits until this head's attempt to become the master of a LUN has ended. Returns immediately if
+   * no attempt is in progress.
    */
   void awaitElection(UUID array) {
     LunElection care = elections.get(array);
@@ -68,7 +74,9 @@ final class MasterElection {
   }
 
   /**
-   * Suppresses failback to this head for all LUNs that currently have another master. Failback is enabled again after this head has been unavailable once more. This method returns when no attempt to become a master is in progress.
+   * Suppresses failback to this head for all LUNs that currently have another master. Failback is
+   * enabled again after this head has been unavailable once more. This method returns when no
+   * attempt to become a master is in progress.
    */
   void abstain() {
     elections.values().forEach(LunElection::abstain);
@@ -76,24 +84,29 @@ final class MasterElection {
   }
 
   /**
-   * The failback state of this head, which determines whether it may take a LUN back from a working master. Times are ticker readings.
+   * The failback state of this head, which determines whether it may take a LUN back from a working
+   * master. Times are ticker readings.
    */
   private sealed interface Candidacy {
     /** This head cannot be the master, for example because it does not have the array in use. */
     record Unavailable() implements Candidacy {}
 
     /**
-     * Failback was suppressed while this head was unavailable. The state changes to {@link Settled} when the head becomes available.
+     * Failback was suppressed while this head was unavailable. The state changes to {@link Settled}
+     * when the head becomes available.
      */
     record Abstained() implements Candidacy {}
 
     /**
-     * This head has become available again, and may take the LUN back after {@link #FAILBACK_DELAY}.
+     * This head has become available again, and may take the LUN back after {@link
+     * #FAILBACK_DELAY}.
      */
     record Returning(long availableSince) implements Candidacy {}
 
     /**
-     * This head does not attempt a failback, because it has already been the master since it became available, or because failback was suppressed. Any other master is assumed to be intentional until this head becomes the LUN's preferred head.
+     * This head does not attempt a failback, because it has already been the master since it became
+     * available, or because failback was suppressed. Any other master is assumed to be intentional
+     * until this head becomes the LUN's preferred head.
      */
     record Settled(long availableSince) implements Candidacy {}
   }
@@ -116,7 +129,8 @@ final class MasterElection {
     private Leadership leadership = new Leadership.Led();
 
     /**
-     * Whether this head was the LUN's preferred head at the last check. A change of the preference may be a new decision by the operator.
+     * Whether this head was the LUN's preferred head at the last check. A change of the preference
+     * may be a new decision by the operator.
      */
     private boolean preferred;
 
@@ -136,9 +150,7 @@ final class MasterElection {
           };
     }
 
-    /**
-     * Returns the next failback state, given that this head can currently be the master.
-     */
+    /** Returns the next failback state, given that this head can currently be the master. */
     private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
           switch (candidacy) {
@@ -153,15 +165,15 @@ final class MasterElection {
           : new Candidacy.Returning(since);
     }
 
-    synchronized void look() {
-      Heads now = heads.get();
+    synchronized void checkMasters() {
+      HeadsSnapshot now = heads.get();
       HeadRoles roles = unit.state().record().roles();
       long time = env.ticker().read();
       if (now.eligible(own, array).isEmpty()) {
         candidacy = new Candidacy.Unavailable();
         return;
       }
-      Optional<Heads.Head> master = now.master(roles, array);
+      Optional<HeadsSnapshot.Head> master = now.master(roles, array);
       if (master.isPresent() || now.isMasterNew(roles)) {
         leadership = new Leadership.Led();
       } else if (leadership instanceof Leadership.Led) {
@@ -199,7 +211,7 @@ final class MasterElection {
       }
     }
 
-    private boolean isOwn(Heads.Head head) {
+    private boolean isOwn(HeadsSnapshot.Head head) {
       return head.entry().group() == own;
     }
 
@@ -218,13 +230,13 @@ final class MasterElection {
    * @return the reason why no other head became the master; empty on success
    */
   Optional<String> handOver(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
-    Heads now = heads.get();
+    HeadsSnapshot now = heads.get();
     HeadRoles roles = unit.state().record().roles();
-    Optional<Heads.Head> master = now.master(roles, array);
+    Optional<HeadsSnapshot.Head> master = now.master(roles, array);
     if (master.filter(head -> head.entry().group() == own).isEmpty()) {
       return Optional.empty();
     }
-    Optional<Heads.Head> next =
+    Optional<HeadsSnapshot.Head> next =
         now.candidates(array, usesInterlink(unit))
             .filter(head -> head.entry().group() != own)
             .findFirst();
@@ -239,7 +251,7 @@ final class MasterElection {
    * @return the reason why that failed; empty on success
    */
   Optional<String> failBack(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
-    Heads now = heads.get();
+    HeadsSnapshot now = heads.get();
     HeadRoles roles = unit.state().record().roles();
     if (roles.preferred().isEmpty()) {
       return Optional.empty();
@@ -251,9 +263,10 @@ final class MasterElection {
   }
 
   /**
-   * Returns whether a head has no interlink to the other heads, so that it would be the only path to the LUN if it became the master.
+   * Returns whether a head has no interlink to the other heads, so that it would be the only path
+   * to the LUN if it became the master.
    */
-  private static boolean isOnlyPath(LogicalUnitFactory.Unit unit, Heads now, int head) {
+  private static boolean isOnlyPath(LogicalUnitFactory.Unit unit, HeadsSnapshot now, int head) {
     return usesInterlink(unit) && now.isInReserve(head);
   }
 
@@ -263,7 +276,10 @@ final class MasterElection {
   }
 
   /**
-   * Makes a head the master of a LUN, unless another head has become the master in the meantime. The update of the LUN record may have to wait until a node is declared dead, so the set of heads can change during the call.
+   * Makes a head the master of a LUN, unless another head has become the master in the meantime.
+   * The update of the LUN record may have to wait until a node is declared dead, so the set of
+   * heads can change during the call.
+   *
    * @param from the current master according to the record
    * @return the reason why the head cannot become the master now; empty on success
    */
@@ -279,7 +295,7 @@ final class MasterElection {
           state.change(
               new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
               old -> {
-                Optional<Heads.Head> next = heads.get().eligible(to, array);
+                Optional<HeadsSnapshot.Head> next = heads.get().eligible(to, array);
                 Optional<HeadRoles.Master> master = old.roles().master();
                 return next.isPresent() && (master.isEmpty() || master.equals(from))
                     ? old.with(withMaster(old.roles(), next.get()))
@@ -293,7 +309,7 @@ final class MasterElection {
           ? Optional.empty()
           : obstacle(to, array)
               .or(() -> Optional.of("another node has become the master meanwhile"));
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       LOG.log(Level.DEBUG, "head {0} is not the master of {1} yet: {2}", to, array, e.getMessage());
       return Optional.of(e.getMessage());
     }
@@ -301,7 +317,7 @@ final class MasterElection {
 
   /** Returns the reason why a head cannot be the master of a LUN now, or empty if it can. */
   private Optional<String> obstacle(int head, UUID array) {
-    Heads now = heads.get();
+    HeadsSnapshot now = heads.get();
     if (now.eligible(head, array).isPresent()) {
       return Optional.empty();
     }
@@ -324,12 +340,12 @@ final class MasterElection {
                   new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
                   old -> old.with(to.apply(old.roles())));
       return Optional.empty();
-    } catch (Refusal e) {
+    } catch (ScsiStatusException e) {
       return Optional.of(e.getMessage());
     }
   }
 
-  private static HeadRoles withMaster(HeadRoles roles, Heads.Head by) {
+  private static HeadRoles withMaster(HeadRoles roles, HeadsSnapshot.Head by) {
     HeadRoles named =
         roles.preferred().isPresent() ? roles : roles.withPreferred(by.entry().group());
     return named.withMaster(Optional.of(by.asMaster()));

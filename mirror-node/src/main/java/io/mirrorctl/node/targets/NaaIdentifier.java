@@ -5,9 +5,13 @@ import java.util.HexFormat;
 import java.util.UUID;
 
 /**
- * The identifier by which initiators recognize an array as the same disk on every path and after every restart. The identifier is a locally assigned (type 3) NAA identifier, derived from the array's UUID.
+ * The identifier by which initiators recognize an array as the same disk on every path and after
+ * every restart. The identifier is a locally assigned (type 3) NAA identifier, derived from the
+ * array's UUID.
  *
- * <p>Windows failover cluster validation expects type 6, which requires a company ID from the IEEE. Adding a second identifier of type 6 would rename the disks on Linux hosts, because udev prefers type 6.
+ * <p>Windows failover cluster validation expects type 6, which requires a company ID from the IEEE.
+ * Adding a second identifier of type 6 would rename the disks on Linux hosts, because udev prefers
+ * type 6.
  */
 final class NaaIdentifier {
   private static final long LOCALLY_ASSIGNED = 3L << 60;

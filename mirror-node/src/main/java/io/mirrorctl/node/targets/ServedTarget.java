@@ -71,7 +71,9 @@ final class ServedTarget {
   }
 
   /**
-   * Applies a new target record, and ends the sessions of initiators that the new record does not allow.
+   * Applies a new target record, and ends the sessions of initiators that the new record does not
+   * allow.
+   *
    * @return whether those sessions have ended, so that none of their commands can still take effect
    */
   boolean change(TargetRecord now) throws IOException {
@@ -180,7 +182,8 @@ final class ServedTarget {
   }
 
   /**
-   * The nexus of a logged-in initiator. A session stays in the target's list of sessions until it is closed.
+   * The nexus of a logged-in initiator. A session stays in the target's list of sessions until it
+   * is closed.
    */
   final class Session implements Nexus {
     private final Nexus nexus;

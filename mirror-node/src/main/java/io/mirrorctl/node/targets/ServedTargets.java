@@ -16,7 +16,9 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A set of targets that this node presents to initiators, with their logical units. A set contains only one kind of target: either targets with a {@link TargetMode}, which several heads serve together, or targets that one node serves at a time.
+ * A set of targets that this node presents to initiators, with their logical units. A set contains
+ * only one kind of target: either targets with a {@link TargetMode}, which several heads serve
+ * together, or targets that one node serves at a time.
  *
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
@@ -39,7 +41,10 @@ final class ServedTargets {
 
   /**
    * Creates an empty set.
-   * @param mayAnswer returns whether this node's state of the targets is currently authoritative, meaning that no other node can have changed the state; null if no other node ever changes the state
+   *
+   * @param mayAnswer returns whether this node's state of the targets is currently authoritative,
+   *     meaning that no other node can have changed the state; null if no other node ever changes
+   *     the state
    */
   ServedTargets(LogicalUnitFactory source, @Nullable BooleanSupplier mayAnswer) {
     this.source = source;
@@ -102,7 +107,8 @@ final class ServedTargets {
   }
 
   /**
-   * Updates this set so that it serves exactly the given targets. Targets of the other kind (with or without a {@link TargetMode}) are ignored.
+   * Updates this set so that it serves exactly the given targets. Targets of the other kind (with
+   * or without a {@link TargetMode}) are ignored.
    */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();
@@ -134,7 +140,7 @@ final class ServedTargets {
   private void applyRecord(ServedTarget target, TargetRecord now) throws IOException {
     if (!replace(target, now, () -> {})) {
       throw new IOException(
-          "a disk still has a request from an initiator that %s no longer allows"
+          "a request is still in flight on a disk from an initiator that %s no longer allows"
               .formatted(now.name()));
     }
   }
@@ -147,7 +153,8 @@ final class ServedTargets {
         target.scsi().map(lun.number(), open(record, lun).logical());
       }
     } catch (IOException e) {
-      try (Closer each = Closer.create()) { // The arrays stay mapped as LUNs, and the caller may retry.
+      try (Closer each =
+          Closer.create()) { // The arrays stay mapped as LUNs, and the caller may retry.
         record.luns().forEach(lun -> each.register(() -> closeUnit(lun)));
       } catch (IOException also) {
         e.addSuppressed(also);
@@ -242,7 +249,7 @@ final class ServedTargets {
   }
 
   /** Stops accepting logins, and returns when no initiator is connected. */
-  void shut(NodeTargets.PortalControl door) throws IOException {
+  void shut(NodeTargetManager.PortalControl door) throws IOException {
     if (!mayAnswer()) {
       // Without a lease, the sessions' commands do not need to be completed.
       all().forEach(ServedTarget::disconnect);
@@ -256,7 +263,8 @@ final class ServedTargets {
   }
 
   /**
-   * Stops serving all targets, but keeps their arrays mapped as LUNs. No initiator may be connected.
+   * Stops serving all targets, but keeps their arrays mapped as LUNs. No initiator may be
+   * connected.
    */
   void clear() throws IOException {
     all.clear();

@@ -21,9 +21,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Serializes target changes among the heads of a cluster, and ensures that every head has applied a change before the change is acknowledged. See docs/protocols/heads.md.
+ * Serializes target changes among the heads of a cluster, and ensures that every head has applied a
+ * change before the change is acknowledged. See docs/protocols/heads.md.
  *
- * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head holds {@code targets-known} in PR mode. After making a change, a head requests {@code targets-known} in EX mode. Each other head releases {@code targets-known} once it has applied the change.
+ * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head
+ * holds {@code targets-known} in PR mode. After making a change, a head requests {@code
+ * targets-known} in EX mode. Each other head releases {@code targets-known} once it has applied the
+ * change.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -32,7 +36,8 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * How long a change waits for another change on this node. The same timeout applies to changes on other nodes.
+   * How long a change waits for another change on this node. The same timeout applies to changes on
+   * other nodes.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -51,7 +56,8 @@ final class TargetChangeLock implements Closeable {
   private final ReentrantLock knownLockGuard = new ReentrantLock();
 
   /**
-   * Whether another head is waiting for this head to apply a change, and no local thread has started to apply the change yet.
+   * Whether another head is waiting for this head to apply a change, and no local thread has
+   * started to apply the change yet.
    */
   private final AtomicBoolean releaseRequested = new AtomicBoolean();
 
@@ -82,9 +88,7 @@ final class TargetChangeLock implements Closeable {
     }
   }
 
-  /**
-   * Runs a change of targets while no other head changes them.
-   */
+  /** Runs a change of targets while no other head changes them. */
   <T> T change(Await.Task<T> change) throws IOException {
     acquireLocalLock();
     try {
@@ -236,14 +240,16 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the changes of other heads. From now on, another head that makes a change waits until this lock is closed.
+   * Stops applying the changes of other heads. From now on, another head that makes a change waits
+   * until this lock is closed.
    */
   void end() {
     closed = true;
   }
 
   /**
-   * Releases the locks, so that other heads stop waiting for this head. Called when this head no longer serves any targets.
+   * Releases the locks, so that other heads stop waiting for this head. Called when this head no
+   * longer serves any targets.
    */
   @Override
   public void close() throws IOException {

@@ -30,15 +30,16 @@ public final class TargetConfigApplier {
   private static final System.Logger LOG = System.getLogger(TargetConfigApplier.class.getName());
 
   private final List<WantedTarget> wanted;
-  private final KnownTargets known;
+  private final TargetRegistry known;
   private final TargetOperations operations;
-  private final LunArrays arrays;
+  private final LunArrayProvider arrays;
 
   /** The configured LUNs that could not be mapped yet, in the order of the file. */
   private final Set<TargetChange.Map> pending = new CopyOnWriteArraySet<>();
 
   /**
-   * Whether this process has already applied its configuration file, or has decided not to apply it.
+   * Whether this process has already applied its configuration file, or has decided not to apply
+   * it.
    */
   private boolean started;
 
@@ -48,7 +49,7 @@ public final class TargetConfigApplier {
    */
   private Set<String> disputed = Set.of();
 
-  public TargetConfigApplier(List<WantedTarget> wanted, NodeTargets targets) {
+  public TargetConfigApplier(List<WantedTarget> wanted, NodeTargetManager targets) {
     this.wanted = wanted;
     this.known = targets.known();
     this.operations = targets.operations();
@@ -56,25 +57,31 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if its entry differs from another head's entry and has not been edited since this node's previous start. Without this rule, the order in which the nodes boot would decide which configuration file takes effect.
+   * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if its
+   * entry differs from another head's entry and has not been edited since this node's previous
+   * start. Without this rule, the order in which the nodes boot would decide which configuration
+   * file takes effect.
    */
-  public synchronized void compareWithOtherHeads(SharedTargets shared) throws IOException {
+  public synchronized void compareWithOtherHeads(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
-      disputed = ConfigDigests.disputed(shared, known.node(), wanted);
+      disputed = TargetConfigDigests.disputed(shared, known.node(), wanted);
     }
   }
 
   /**
-   * Records in the cluster the target entries of the configuration file with which this node has started.
+   * Records in the cluster the target entries of the configuration file with which this node has
+   * started.
    */
-  public void recordStart(SharedTargets shared) throws IOException {
+  public void recordStart(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
-      ConfigDigests.record(shared, known.node(), wanted);
+      TargetConfigDigests.record(shared, known.node(), wanted);
     }
   }
 
   /**
-   * Applies the configuration file on the first call, unless {@link #adoptRunning} was called before.
+   * Applies the configuration file on the first call, unless {@link #adoptRunning} was called
+   * before.
+   *
    * @return the arrays whose LUNs are still pending
    */
   public synchronized Set<String> applyOnce() throws IOException {
@@ -82,7 +89,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Keeps the targets as another head has served them, and logs a warning for each target that differs from the configuration file.
+   * Keeps the targets as another head has served them, and logs a warning for each target that
+   * differs from the configuration file.
    */
   public synchronized void adoptRunning() {
     started = true;
@@ -100,9 +108,7 @@ public final class TargetConfigApplier {
     }
   }
 
-  /**
-   * Drops the pending LUNs that a successful operator command has superseded.
-   */
+  /** Drops the pending LUNs that a successful operator command has superseded. */
   public void changed(TargetChange change) {
     if (change instanceof TargetChange.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
@@ -221,7 +227,7 @@ public final class TargetConfigApplier {
    */
   private OptionalInt formerNumber(String target, UUID array) throws IOException {
     OptionalInt kept = numbers(target).of(array);
-    Optional<LunLabels.LabelStorage> place = arrays.cards().of(array);
+    Optional<LunLabelStore.LabelStorage> place = arrays.cards().of(array);
     if (kept.isPresent() || place.isEmpty()) {
       return kept;
     }
@@ -235,7 +241,7 @@ public final class TargetConfigApplier {
     }
   }
 
-  private FormerLunNumbers numbers(String target) throws IOException {
+  private ReleasedLunNumbers numbers(String target) throws IOException {
     Optional<ServedTargets> among = known.servedSetOf(target);
     return (among.isPresent() ? among.get() : known.requireSingle()).store().numbers(target);
   }
@@ -283,7 +289,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the command that maps the array at its previous LUN number. An array that had no number gets one that is derived from its position in the configured list. The position is used because arrays may start in any order, and a node that has lost its state must assign the same numbers again.
+   * Returns the command that maps the array at its previous LUN number. An array that had no number
+   * gets one that is derived from its position in the configured list. The position is used because
+   * arrays may start in any order, and a node that has lost its state must assign the same numbers
+   * again.
    */
   private TargetChange.Map numbered(
       WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
@@ -291,7 +300,7 @@ public final class TargetConfigApplier {
     if (map.lun().isPresent() || former.containsKey(map)) {
       return map;
     }
-    FormerLunNumbers numbers = numbers(one.name());
+    ReleasedLunNumbers numbers = numbers(one.name());
     Set<Integer> taken = record(one).numbers();
     taken.addAll(former.values());
     one.luns().forEach(other -> other.lun().ifPresent(taken::add));

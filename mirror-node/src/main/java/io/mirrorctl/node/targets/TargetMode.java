@@ -10,28 +10,24 @@ import java.util.stream.Stream;
  */
 public enum TargetMode {
   /**
-   * The heads other than the master also serve the LUN, and initiators use them when the master is unreachable.
+   * The heads other than the master also serve the LUN, and initiators use them when the master is
+   * unreachable.
    */
   @JsonProperty("active-active")
   ACTIVE_ACTIVE("active-active", AccessState.NON_OPTIMIZED),
-  /**
-   * All heads are advertised as equal to the master.
-   */
+  /** All heads are advertised as equal to the master. */
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
   /**
-   * The heads other than the master report information about the LUN and allow initiators to reserve it.
+   * The heads other than the master report information about the LUN and allow initiators to
+   * reserve it.
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
-  /**
-   * The heads other than the master report only that the LUN exists.
-   */
+  /** The heads other than the master report only that the LUN exists. */
   @JsonProperty("active-unavailable")
   ACTIVE_UNAVAILABLE("active-unavailable", AccessState.UNAVAILABLE),
-  /**
-   * The heads other than the master forward the commands that they receive to the master.
-   */
+  /** The heads other than the master forward the commands that they receive to the master. */
   @JsonProperty("proxy")
   PROXY("proxy", AccessState.NON_OPTIMIZED);
 

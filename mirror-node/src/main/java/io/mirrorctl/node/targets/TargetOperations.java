@@ -14,12 +14,15 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Implements the operator commands for the targets that a node serves. A change takes effect immediately, even for connected initiators, and is durable when the method returns. Each method returns a sentence that describes what was done, or throws an exception that explains why the change failed.
+ * Implements the operator commands for the targets that a node serves. A change takes effect
+ * immediately, even for connected initiators, and is durable when the method returns. Each method
+ * returns a sentence that describes what was done, or throws an exception that explains why the
+ * change failed.
  *
  * <p>Threading: may be used from any thread; changes are applied one at a time.
  */
 public final class TargetOperations {
-  private final KnownTargets known;
+  private final TargetRegistry known;
 
   private final ReentrantLock changes;
 
@@ -28,7 +31,7 @@ public final class TargetOperations {
    *
    * @param changes the lock that a thread holds while it changes what this node serves
    */
-  TargetOperations(KnownTargets known, ReentrantLock changes) {
+  TargetOperations(TargetRegistry known, ReentrantLock changes) {
     this.known = known;
 
     this.changes = changes;
@@ -41,11 +44,12 @@ public final class TargetOperations {
 
   /**
    * Applies a change while no other thread or node changes the targets.
+   *
    * @param concernsAll whether all heads must have applied the change before this method returns
    */
   private String runExclusively(BooleanSupplier concernsAll, Await.Task<String> change)
       throws IOException {
-    Optional<JointTargets> joint = known.joint();
+    Optional<MultiHeadTargetService> joint = known.joint();
     return joint.isPresent()
         ? joint.get().inTurn(concernsAll, () -> locked(change))
         : locked(change);
@@ -76,7 +80,7 @@ public final class TargetOperations {
       served.load();
       return change(served, change);
     }
-    JointTargets joint = known.requireJoint();
+    MultiHeadTargetService joint = known.requireJoint();
     String done = change(joint.served(), change);
     joint.settle();
     joint.refresh();
@@ -143,8 +147,8 @@ public final class TargetOperations {
 
   private String map(ServedTargets served, ServedTarget target, TargetChange.Map wanted)
       throws IOException {
-    LunArrays.ArrayProperties array = known.arrays().find(wanted.array());
-    Optional<KnownTargets.Use> use = known.anyUse(array.uuid());
+    LunArrayProvider.ArrayProperties array = known.arrays().find(wanted.array());
+    Optional<TargetRegistry.Use> use = known.anyUse(array.uuid());
     if (use.isPresent()) {
       throw refused(
           "%s is %s already; unmap it first with mirrorctl target unmap %s %d"
@@ -169,7 +173,9 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the initiators that may be using the target: the {@link #connected} initiators and the initiators that are allowed by name. The latter are included because a host may have lost its connection only briefly.
+   * Returns the initiators that may be using the target: the {@link #connected} initiators and the
+   * initiators that are allowed by name. The latter are included because a host may have lost its
+   * connection only briefly.
    */
   private List<String> users(ServedTarget target) {
     Stream<String> known =
@@ -191,7 +197,7 @@ public final class TargetOperations {
                         .formatted(record.name(), wanted.lun())));
     TargetRecord now = record.without(lun);
     TargetStore store = served.store();
-    FormerLunNumbers numbers =
+    ReleasedLunNumbers numbers =
         store.numbers(record.name()).withReleased(lun.number(), lun.arrayUuid(), users(target));
     var _ =
         served.replace(
@@ -325,7 +331,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs that preferred the removed head now prefer their current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs
+   * that preferred the removed head now prefer their current master.
    */
   public String forget(String head) throws IOException {
     return known.requireJoint().forget(head);

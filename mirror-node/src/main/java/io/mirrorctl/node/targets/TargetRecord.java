@@ -9,7 +9,7 @@ import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.scsi.UnitProperties;
+import io.mirrorctl.scsi.LogicalUnitProperties;
 import java.io.IOException;
 import java.util.Comparator;
 import java.util.List;
@@ -75,7 +75,8 @@ public record TargetRecord(
 
     public Lun {
       checkArgument(number >= 0 && number <= HIGHEST_LUN, "LUN %s", number);
-      checkArgument(blockSize == 512 || blockSize == 4096, "unsupported block size of %s bytes", blockSize);
+      checkArgument(
+          blockSize == 512 || blockSize == 4096, "unsupported block size of %s bytes", blockSize);
       uuid = MdUuid.format(MdUuid.parse(uuid));
     }
 
@@ -84,8 +85,8 @@ public record TargetRecord(
     }
 
     /** Returns the properties of the LUN that initiators see. */
-    UnitProperties shape() {
-      return new UnitProperties(
+    LogicalUnitProperties shape() {
+      return new LogicalUnitProperties(
           arrayUuid(), array, blockSize, physicalBlockSize, thin, removable, readOnly, atomic);
     }
 
@@ -257,7 +258,10 @@ public record TargetRecord(
   static TargetRecord decode(String text) throws IOException {
     try {
       Content content = MAPPER.readValue(text, Content.class);
-      checkArgument(content.version() == VERSION, "the record has the unsupported version %s", content.version());
+      checkArgument(
+          content.version() == VERSION,
+          "the record has the unsupported version %s",
+          content.version());
       return requireNonNull(content.target(), "the record contains no target");
     } catch (JacksonException e) {
       throw new IOException(e.getOriginalMessage(), e);

@@ -42,7 +42,7 @@ public record TargetStatus(
       boolean isShared,
       List<String> heads,
       List<Session> sessions,
-      LunArrays arrays,
+      LunArrayProvider arrays,
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     return new TargetStatus(
@@ -79,7 +79,7 @@ public record TargetStatus(
   private static Lun of(
       TargetRecord.Lun lun,
       boolean ordered,
-      LunArrays arrays,
+      LunArrayProvider arrays,
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     UUID array = lun.arrayUuid();

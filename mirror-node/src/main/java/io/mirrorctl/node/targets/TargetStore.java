@@ -7,7 +7,8 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Persistent storage for targets and the records of their LUNs. Only one node at a time uses the stored records, until that node closes this store or exits.
+ * Persistent storage for targets and the records of their LUNs. Only one node at a time uses the
+ * stored records, until that node closes this store or exits.
  *
  * <p>Threading: one thread at a time.
  *
@@ -28,13 +29,13 @@ interface TargetStore extends Closeable {
   void remove(String name) throws IOException;
 
   /** Returns the target's LUN numbers that belonged to arrays that have since been unmapped. */
-  FormerLunNumbers numbers(String target) throws IOException;
+  ReleasedLunNumbers numbers(String target) throws IOException;
 
   /**
    * Stores the target's previously used LUN numbers. The change is durable when this method
    * returns.
    */
-  void putNumbers(String target, FormerLunNumbers numbers) throws IOException;
+  void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException;
 
   /**
    * Returns the store that holds an array's LUN record while the array is mapped; see

@@ -8,9 +8,9 @@ import io.mirrorctl.node.targets.SimulatedUnit;
 import java.io.IOException;
 
 /**
- * Adapts the product's {@link CoherentRanges} to a tiny simulated array, whose ranges move to
- * another node after a few forwarded requests. As on an array with atomic writes, no request enters
- * a range that was granted while a slot awaits its takeover.
+ * Adapts the product's {@link ClusterRangeLockManager} to a tiny simulated array, whose ranges move
+ * to another node after a few forwarded requests. As on an array with atomic writes, no request
+ * enters a range that was granted while a slot awaits its takeover.
  */
 public final class SimulatedRanges implements SharedRanges {
   /** The number of blocks in one range. */
@@ -21,7 +21,7 @@ public final class SimulatedRanges implements SharedRanges {
 
   private static final long RANGE_BYTES = BLOCKS * SimulatedUnit.BLOCK * SCALE;
 
-  private final CoherentRanges ranges;
+  private final ClusterRangeLockManager ranges;
 
   /** A read or a write. */
   public interface Request {
@@ -35,7 +35,7 @@ public final class SimulatedRanges implements SharedRanges {
    */
   public SimulatedRanges(Lockspace slots) {
     ranges =
-        new CoherentRanges(
+        new ClusterRangeLockManager(
             slots,
             () -> Long.MAX_VALUE,
             RANGE_BYTES,

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -44,7 +44,7 @@ class DeadHostTest {
         host.pullOut();
 
         await()
-            .atMost(GiveUp.AFTER)
+            .atMost(TestTimeout.AFTER)
             .ignoreException(CommandException.class)
             .untilAsserted(() -> node.stop("vol"));
         assertThatThrownBy(() -> node.detail("vol")).hasMessageContaining("no array");

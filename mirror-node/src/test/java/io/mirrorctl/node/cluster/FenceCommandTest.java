@@ -2,7 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.member.FenceAgent.Answer;
 import io.mirrorctl.dlm.member.Incarnation;
@@ -63,6 +63,7 @@ class FenceCommandTest {
     long child = Long.parseLong(Files.readString(pids).strip());
     // A killed process may remain visible until its parent has reaped it.
     ProcessHandle.of(child)
-        .ifPresent(handle -> handle.onExit().orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join());
+        .ifPresent(
+            handle -> handle.onExit().orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join());
   }
 }

@@ -12,8 +12,8 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -80,7 +80,7 @@ class NodeNumberAssignmentTest {
 
   /** Assigns all node numbers to the names n1 to n64, in that order. */
   private void claimAll() throws IOException {
-    for (int number = 1; number <= NodeNumbers.HIGHEST; number++) {
+    for (int number = 1; number <= NodeNumberMap.HIGHEST; number++) {
       assertThat(claim("n" + number)).isEqualTo(number);
       later(Duration.ofSeconds(1));
     }
@@ -124,11 +124,12 @@ class NodeNumberAssignmentTest {
   @Test
   void thousandsOfNamesHaveANumberOneAfterTheOther() throws IOException {
     for (int life = 0; life < 2_000; life++) {
-      assertThat(claim("container-" + life)).isBetween(1, NodeNumbers.HIGHEST);
+      assertThat(claim("container-" + life)).isBetween(1, NodeNumberMap.HIGHEST);
       later(Duration.ofSeconds(1));
     }
-    assertThat(store.read(NodeNumbers.PATH).join().orElseThrow().data().size()).isLessThan(2_000);
-    assertThat(store.read(LastSeen.PATH).join().orElseThrow().data().size()).isLessThan(2_000);
+    assertThat(store.read(NodeNumberMap.PATH).join().orElseThrow().data().size()).isLessThan(2_000);
+    assertThat(store.read(NodeLastSeenTimes.PATH).join().orElseThrow().data().size())
+        .isLessThan(2_000);
     assertThat(store.children("/").join()).hasSize(2);
   }
 
@@ -145,7 +146,7 @@ class NodeNumberAssignmentTest {
       assertThat(claim("a")).isEqualTo(3);
       assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node n1;");
       assertThatThrownBy(() -> claim("b", 2)).hasMessageContaining("number 2 belongs to node n2;");
-      for (int number = 4; number <= NodeNumbers.HIGHEST; number++) {
+      for (int number = 4; number <= NodeNumberMap.HIGHEST; number++) {
         claim("n" + number);
       }
       assertThatThrownBy(() -> claim("b"))
@@ -206,7 +207,7 @@ class NodeNumberAssignmentTest {
       keeper.ejected(new Incarnation(3, 3));
       keeper.died(new Incarnation(3, 3));
       assertThat(DepartureRecorder.seen(store).sights().values())
-          .noneMatch(LastSeen.Sighting::lost);
+          .noneMatch(NodeLastSeenTimes.Sighting::lost);
 
       keeper.died(new Incarnation(3, 4)); // The node returned, and then died without being ejected.
       assertThat(DepartureRecorder.seen(store).isLost(3)).isTrue();
@@ -237,14 +238,15 @@ class NodeNumberAssignmentTest {
       while (Files.notExists(asked)) {
         Thread.sleep(10);
       }
-      Entry names = store.read(NodeNumbers.PATH).join().orElseThrow();
-      var others = NodeNumbers.NONE.with(1, "dead").with(2, "other");
+      StoreEntry names = store.read(NodeNumberMap.PATH).join().orElseThrow();
+      var others = NodeNumberMap.NONE.with(1, "dead").with(2, "other");
       CommitResult _ =
           store
-              .commit(List.of(new StoreOp.Put(NodeNumbers.PATH, others.encode(), names.version())))
+              .commit(
+                  List.of(new StoreOp.Put(NodeNumberMap.PATH, others.encode(), names.version())))
               .join();
       Files.createFile(go);
-      assertThatThrownBy(taken::get).hasMessageContaining("number 2 went to node other");
+      assertThatThrownBy(taken::get).hasMessageContaining("number 2 was assigned to node other");
     }
     assertThat(ClusterRoster.read(store).join().nodes()).isEmpty();
   }

@@ -3,9 +3,9 @@ package io.mirrorctl.node.daemon;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOwner;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.lock.LockspaceView;
-import io.mirrorctl.dlm.lock.Owner;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
@@ -19,9 +19,9 @@ import org.junit.jupiter.api.Test;
 
 class ArrayLocksTest {
   private static final Instant NOW = Instant.parse("2026-11-20T12:00:00Z");
-  private static final Owner FIRST = new Owner(0, 11);
-  private static final Owner SECOND = new Owner(1, 12);
-  private static final Owner DEAD = new Owner(2, 13);
+  private static final LockOwner FIRST = new LockOwner(0, 11);
+  private static final LockOwner SECOND = new LockOwner(1, 12);
+  private static final LockOwner DEAD = new LockOwner(2, 13);
   private static final LockspaceView VIEW =
       new LockspaceView(
           7,
@@ -31,12 +31,16 @@ class ArrayLocksTest {
               new SlotState.NeedsTakeover(3, 13, 6),
               new SlotState.Free()));
 
-  private static LockTable.Held held(Owner owner, LockMode mode, long secondsAgo) {
+  private static LockTable.Held held(LockOwner owner, LockMode mode, long secondsAgo) {
     return new LockTable.Held(owner, mode, NOW.minusSeconds(secondsAgo), Bytes.EMPTY);
   }
 
   private static LockTable.Waiting waiting(
-      Owner owner, Optional<LockMode> held, LockMode wanted, long secondsAgo, Owner... behind) {
+      LockOwner owner,
+      Optional<LockMode> held,
+      LockMode wanted,
+      long secondsAgo,
+      LockOwner... behind) {
     return new LockTable.Waiting(owner, held, wanted, NOW.minusSeconds(secondsAgo), Set.of(behind));
   }
 
@@ -100,7 +104,7 @@ class ArrayLocksTest {
 
   @Test
   void anOwnerThatIsNotInItsSlotAnyMoreHasNoName() {
-    Owner earlier = new Owner(0, 5);
+    LockOwner earlier = new LockOwner(0, 5);
 
     ArrayLocks.Entry lock =
         locks(

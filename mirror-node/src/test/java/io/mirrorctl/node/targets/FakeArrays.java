@@ -17,7 +17,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /** A fake in which every array exists. Most tests use the one named vol. */
-final class FakeArrays implements LunArrays {
+final class FakeArrays implements LunArrayProvider {
 
   final Set<UUID> claimed = new HashSet<>();
   final List<UUID> opened = new ArrayList<>();
@@ -48,7 +48,7 @@ final class FakeArrays implements LunArrays {
       @Override
       public long sizeBytes() {
         try {
-          LunLabels.LabelStorage place = cards.of(array).orElseThrow();
+          LunLabelStore.LabelStorage place = cards.of(array).orElseThrow();
           boolean isFit = admission.isEmpty() || admission.get().admits(place);
           return isFit ? size : 0;
         } catch (IOException e) {
@@ -68,7 +68,7 @@ final class FakeArrays implements LunArrays {
   }
 
   @Override
-  public LunLabels cards() {
+  public LunLabelStore cards() {
     return cards;
   }
 

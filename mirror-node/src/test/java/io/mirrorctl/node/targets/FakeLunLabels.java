@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.core.format.NoteArea.Note;
+import io.mirrorctl.core.format.ArrayNoteArea.Note;
 import java.io.IOException;
 import java.util.Map;
 import java.util.Optional;
@@ -14,7 +14,7 @@ import java.util.concurrent.ConcurrentHashMap;
  * @param notes the notes as stored on the disks; a sealed note counts as stale
  * @param away the arrays that are not running
  */
-record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunLabels {
+record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunLabelStore {
 
   FakeLunLabels(String owner) {
     this(owner, new ConcurrentHashMap<>());

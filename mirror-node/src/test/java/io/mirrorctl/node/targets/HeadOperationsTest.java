@@ -20,8 +20,8 @@ class HeadOperationsTest extends MultiNodeFixture {
 
   @Test
   void aHeadThatHasStoppedIsNotMadeTheMaster() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var there = new JointNode(server, 2)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
       there.follow();
@@ -36,8 +36,8 @@ class HeadOperationsTest extends MultiNodeFixture {
   /** In this test, updates from other heads are not delivered automatically. */
   @Test
   void aCommandUsesWhatOtherHeadsHaveAlreadyPublished() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var there = new JointNode(server, 2)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
       assertThat(here.targets.operations().headOperations().failOver())
@@ -50,8 +50,8 @@ class HeadOperationsTest extends MultiNodeFixture {
 
   @Test
   void aHeadThatStopsWaitsForTheDisksOfAllLunsConcurrently() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var there = new JointNode(server, 2)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "one");
       here.map(A, "two");
@@ -80,9 +80,9 @@ class HeadOperationsTest extends MultiNodeFixture {
   @Tag("slow")
   @Test
   void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
-    try (var here = new JointNode(server, 1)) {
+    try (var here = new MultiHeadTestNode(server, 1)) {
       var answer = new FutureTask<>(() -> here.targets.operations().headOperations().failOver());
-      try (var there = new JointNode(server, 2)) {
+      try (var there = new MultiHeadTestNode(server, 2)) {
         here.create(A);
         here.map(A, "vol");
         there.joint.refresh();
@@ -97,15 +97,15 @@ class HeadOperationsTest extends MultiNodeFixture {
     }
   }
 
-  private static List<Optional<String>> preferred(JointNode asked) {
+  private static List<Optional<String>> preferred(MultiHeadTestNode asked) {
     return asked.joint.status(Map.of()).luns().stream().map(HeadsStatus.Lun::preferred).toList();
   }
 
   @Tag("slow")
   @Test
   void aLunPrefersTheChosenHeadAndNeverAForgottenOne() throws Exception {
-    try (var there = new JointNode(server, 2)) {
-      try (var here = new JointNode(server, 1)) {
+    try (var there = new MultiHeadTestNode(server, 2)) {
+      try (var here = new MultiHeadTestNode(server, 1)) {
         here.create(A);
         here.map(A, "vol");
         here.follow();
@@ -139,11 +139,11 @@ class HeadOperationsTest extends MultiNodeFixture {
 
   @Test
   void aHeadThatIsBackIsNotForgottenBeforeItServes() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var _ = new JointNode(server, 2, false)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var _ = new MultiHeadTestNode(server, 2, false)) {
       long former = 0;
       here.store.publish(
-          new HeadEntry(2, "n2", former, List.of(), Optional.empty(), List.of(), Map.of()));
+          new HeadRegistration(2, "n2", former, List.of(), Optional.empty(), List.of(), Map.of()));
       here.follow();
       assertThat(here.joint.heads().isUp(2)).isFalse();
       assertThatThrownBy(() -> here.targets.operations().forget("n2"))
@@ -153,8 +153,8 @@ class HeadOperationsTest extends MultiNodeFixture {
 
   @Test
   void thePreferredHeadThatGaveALunUpTakesItWhenItIsChosenAgain() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var there = new JointNode(server, 2)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
       there.joint.refresh();
@@ -179,8 +179,8 @@ class HeadOperationsTest extends MultiNodeFixture {
   @Tag("nightly") // The test lasts as long as the initiators' timeout.
   @Test
   void aFailoverReportsWhatKeepsTheLunsOnTheHead() throws Exception {
-    try (var here = new JointNode(server, 1);
-        var there = new JointNode(server, 2)) {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
       there.joint.refresh();

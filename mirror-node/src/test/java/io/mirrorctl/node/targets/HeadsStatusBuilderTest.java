@@ -9,20 +9,20 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class HeadsStatusBuilderTest {
-  private static Heads.Head head(int group, String... portals) {
-    return new Heads.Head(
-        new HeadEntry(
+  private static HeadsSnapshot.Head head(int group, String... portals) {
+    return new HeadsSnapshot.Head(
+        new HeadRegistration(
             group, "n" + group, group, List.of(portals), Optional.empty(), List.of(), Map.of()),
         true);
   }
 
-  private static HeadsStatus status(Heads.Head... heads) {
-    var all = ImmutableSortedMap.<Integer, Heads.Head>naturalOrder();
-    for (Heads.Head head : heads) {
+  private static HeadsStatus status(HeadsSnapshot.Head... heads) {
+    var all = ImmutableSortedMap.<Integer, HeadsSnapshot.Head>naturalOrder();
+    for (HeadsSnapshot.Head head : heads) {
       all.put(head.entry().group(), head);
     }
     var none = new ServedTargets(null, null);
-    return new HeadsStatusBuilder("n1", new Heads(all.build()), none, Map.of())
+    return new HeadsStatusBuilder("n1", new HeadsSnapshot(all.build()), none, Map.of())
         .status(List.of(), Optional.empty(), Optional.empty());
   }
 

@@ -6,18 +6,18 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.MasterPath;
+import io.mirrorctl.scsi.LogicalUnitProperties;
+import io.mirrorctl.scsi.MasterForwardingPath;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
 import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -36,7 +36,7 @@ class LeaseCheckedCommandTest {
    * A fake master that records how long initiators rely on each command that it receives, and how
    * long the command may wait.
    */
-  private static final class Master implements MasterPath {
+  private static final class Master implements MasterForwardingPath {
     private final List<Long> counts = new ArrayList<>();
 
     private final List<ForwardedCommand> commands = new ArrayList<>();
@@ -89,12 +89,12 @@ class LeaseCheckedCommandTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
           @Override
-          public MasterPath proxy() {
+          public MasterForwardingPath proxy() {
             return master;
           }
         };
-    var shape = new UnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
-    LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
+    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    LunState state = LunState.open(new NoOpLunStore(), 1, Env.system());
     var target = new ScsiTarget("iqn.2026-01.test:disks", 2);
     var disk = new SimDisk("data", 1 << 20);
     target.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));

@@ -1,15 +1,15 @@
 package io.mirrorctl.node.targets;
 
-import static io.mirrorctl.node.targets.Outcomes.READY;
-import static io.mirrorctl.node.targets.Outcomes.WRITE;
-import static io.mirrorctl.node.targets.Outcomes.outcome;
+import static io.mirrorctl.node.targets.ScsiCommandSender.READY;
+import static io.mirrorctl.node.targets.ScsiCommandSender.WRITE;
+import static io.mirrorctl.node.targets.ScsiCommandSender.outcome;
 import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
@@ -23,17 +23,17 @@ import org.junit.jupiter.api.Test;
 /** Tests heads that serve a LUN together when its record is removed from ZooKeeper. */
 class LostRecordsTest extends MultiNodeFixture {
 
-  private static String state(JointNode node) {
+  private static String state(MultiHeadTestNode node) {
     return node.joint.status(Map.of()).luns().stream()
         .map(lun -> "%s %s".formatted(lun.array(), lun.trouble().isPresent() ? "lost" : "served"))
         .collect(joining(", "));
   }
 
-  private static LunState unit(JointNode node, String array) {
+  private static LunState unit(MultiHeadTestNode node, String array) {
     return node.joint.served().units().get(node.arrays.find(array).uuid()).state();
   }
 
-  private static void look(JointNode node) {
+  private static void look(MultiHeadTestNode node) {
     try {
       node.joint.refresh();
     } catch (IOException e) {
@@ -47,8 +47,8 @@ class LostRecordsTest extends MultiNodeFixture {
 
   @Test
   void aRecordThatIsRemovedWhileAHeadKnowsItIsWrittenAgain() throws Exception {
-    try (var node = new JointNode(server, 1);
-        var other = new JointNode(server, 2)) {
+    try (var node = new MultiHeadTestNode(server, 1);
+        var other = new MultiHeadTestNode(server, 2)) {
       node.create(A);
       node.map(A, "vol");
       UUID array = node.arrays.find("vol").uuid();
@@ -72,7 +72,7 @@ class LostRecordsTest extends MultiNodeFixture {
   @Test
   void aLunWhoseRecordIsLostIsRefusedByAllHeadsUntilAnOperatorAcceptsThat() throws Exception {
     UUID array;
-    try (var last = new JointNode(server, 1)) {
+    try (var last = new MultiHeadTestNode(server, 1)) {
       last.create(A);
       last.map(A, "good");
       last.map(A, "vol");
@@ -81,8 +81,8 @@ class LostRecordsTest extends MultiNodeFixture {
       last.targets.leave();
       last.store.removeLun(array);
     }
-    try (var one = new JointNode(server, 2);
-        var two = new JointNode(server, 3)) {
+    try (var one = new MultiHeadTestNode(server, 2);
+        var two = new MultiHeadTestNode(server, 3)) {
       until(one.joint::isReady); // Readiness does not wait for an operator.
       assertThat(state(one)).isEqualTo("good served, vol lost");
       assertThat(state(two)).isEqualTo("good served, vol lost");
@@ -90,7 +90,7 @@ class LostRecordsTest extends MultiNodeFixture {
       until(() -> outcome(session, 0, READY).equals("GOOD"));
       assertThat(outcome(session, 1, READY)).as("unavailable").isEqualTo("2/040c");
       assertThat(outcome(session, 1, WRITE)).isEqualTo("2/040c");
-      assertThatThrownBy(() -> reset(unit(one, "vol"))).isInstanceOf(Refusal.class);
+      assertThatThrownBy(() -> reset(unit(one, "vol"))).isInstanceOf(ScsiStatusException.class);
       one.follow();
       assertThatThrownBy(() -> one.targets.operations().headOperations().prefer("vol", "n3"))
           .hasMessageContaining("lost");
@@ -114,8 +114,8 @@ class LostRecordsTest extends MultiNodeFixture {
   @Tag("slow")
   @Test
   void aLunIsRefusedOnceItsRecordIsRemovedAsTheHeadDiesThatAloneKnewIt() throws Exception {
-    try (var node = new JointNode(server, 1);
-        var other = new JointNode(server, 2)) {
+    try (var node = new MultiHeadTestNode(server, 1);
+        var other = new MultiHeadTestNode(server, 2)) {
       node.create(A);
       node.map(A, "vol");
       var _ = node.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
@@ -125,7 +125,7 @@ class LostRecordsTest extends MultiNodeFixture {
 
       // The record has been written by then.
       unit(node, "vol").listen((_, _) -> node.member.close());
-      assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(Refusal.class);
+      assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(ScsiStatusException.class);
       other.store.removeLun(node.arrays.find("vol").uuid());
       until(() -> unit(other, "vol").isLost());
       assertThat(outcome(session, 0, WRITE)).as("at once").isEqualTo("2/040c");

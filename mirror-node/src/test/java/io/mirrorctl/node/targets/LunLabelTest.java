@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.format.NoteArea.Note;
+import io.mirrorctl.core.format.ArrayNoteArea.Note;
 import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.util.SplittableRandom;

@@ -7,11 +7,11 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.PortGroups;
-import io.mirrorctl.scsi.UnitProperties;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.HeadRoles;
 import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -66,8 +66,8 @@ class MasterElectionTest {
   @BeforeEach
   void start() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
-    var shape = new UnitProperties(ARRAY, "disk", 512, 4096, false, false, false, false);
-    state = LunState.open(new ForgetfulStore(), 1, env);
+    var shape = new LogicalUnitProperties(ARRAY, "disk", 512, 4096, false, false, false, false);
+    state = LunState.open(new NoOpLunStore(), 1, env);
     var logical = new LogicalUnit(disk, shape, state, env);
     units =
         Map.of(
@@ -80,16 +80,17 @@ class MasterElectionTest {
     look();
   }
 
-  private Heads heads() {
-    return Heads.of(
+  private HeadsSnapshot heads() {
+    return HeadsSnapshot.of(
         List.of(
-            new Heads.Head(entry(1, firstHasArray), firstIsUp),
-            new Heads.Head(entry(2, true), true)));
+            new HeadsSnapshot.Head(entry(1, firstHasArray), firstIsUp),
+            new HeadsSnapshot.Head(entry(2, true), true)));
   }
 
-  private static HeadEntry entry(int group, boolean hasArray) {
+  private static HeadRegistration entry(int group, boolean hasArray) {
     List<String> arrays = hasArray ? List.of(ARRAY.toString()) : List.of();
-    return new HeadEntry(group, "n" + group, group, List.of(), Optional.empty(), arrays, Map.of());
+    return new HeadRegistration(
+        group, "n" + group, group, List.of(), Optional.empty(), arrays, Map.of());
   }
 
   private Optional<Integer> master() {
@@ -98,9 +99,9 @@ class MasterElectionTest {
 
   private void look() {
     if (firstIsUp) {
-      first.look(units);
+      first.checkMasters(units);
     }
-    second.look(units);
+    second.checkMasters(units);
   }
 
   private void pass(Duration time) {
@@ -117,23 +118,23 @@ class MasterElectionTest {
 
   @Test
   void aHeadLeavesTheLunToANewMasterOfWhichItHasNotHeardYet() throws Exception {
-    Heads old = heads().without(incarnation -> incarnation == 1);
+    HeadsSnapshot old = heads().without(incarnation -> incarnation == 1);
     var late = new MasterElection(2, () -> old, env);
     var back = new HeadRoles.Master(1, 3); // The next incarnation of the head
     assertThat(first.change(units.get(ARRAY), roles -> roles.withMaster(Optional.of(back))))
         .isEmpty();
-    late.look(units);
+    late.checkMasters(units);
     assertThat(master()).contains(1);
   }
 
   @Test
   void aHeadThatIsAboutToTakeTheLunLeavesItToAFasterHead() throws Exception {
-    Heads alone = Heads.of(List.of(new Heads.Head(entry(2, true), true)));
+    HeadsSnapshot alone = HeadsSnapshot.of(List.of(new HeadsSnapshot.Head(entry(2, true), true)));
     var late = new MasterElection(2, () -> alone, env);
     assertThat(first.change(units.get(ARRAY), roles -> roles.withMaster(Optional.empty())))
         .isEmpty();
-    meanwhile.set(() -> first.look(units));
-    late.look(units);
+    meanwhile.set(() -> first.checkMasters(units));
+    late.checkMasters(units);
     assertThat(master()).contains(1);
   }
 
@@ -198,9 +199,9 @@ class MasterElectionTest {
     assertThat(master()).contains(1);
   }
 
-  private static Heads.Head linked(int group, long incarnation) {
-    return new Heads.Head(
-        new HeadEntry(
+  private static HeadsSnapshot.Head linked(int group, long incarnation) {
+    return new HeadsSnapshot.Head(
+        new HeadRegistration(
             group,
             "n" + group,
             incarnation,
@@ -212,9 +213,9 @@ class MasterElectionTest {
   }
 
   /** Returns the LUN in proxy mode, as served by the given head. */
-  private LogicalUnitFactory.Unit proxied(int head, Supplier<Heads> heads) {
+  private LogicalUnitFactory.Unit proxied(int head, Supplier<HeadsSnapshot> heads) {
     var link = new CommandProxy(_ -> Optional.empty(), env);
-    var groups = new HeadGroups(ARRAY, TargetMode.PROXY, head, heads, link);
+    var groups = new HeadPortGroups(ARRAY, TargetMode.PROXY, head, heads, link);
     LogicalUnitFactory.Unit old = units.get(ARRAY);
     return new LogicalUnitFactory.Unit(
         old.logical(), state, groups, old.medium(), Optional::empty, old.rest());
@@ -222,20 +223,20 @@ class MasterElectionTest {
 
   @Test
   void aHeadWithTheInterlinkTakesTheLunFromAMasterThatIsTheOnlyPath() throws Exception {
-    Heads all = Heads.of(List.of(linked(1, 9), linked(2, 2), linked(3, 3)));
-    Heads.Head youngest = all.all().get(1);
+    HeadsSnapshot all = HeadsSnapshot.of(List.of(linked(1, 9), linked(2, 2), linked(3, 3)));
+    HeadsSnapshot.Head youngest = all.all().get(1);
     var third = new MasterElection(3, () -> all, env);
     Map<UUID, LogicalUnitFactory.Unit> lun = Map.of(ARRAY, proxied(3, () -> all));
     assertThat(
             first.change(
                 units.get(ARRAY), roles -> roles.withMaster(Optional.of(youngest.asMaster()))))
         .isEmpty();
-    third.look(lun);
+    third.checkMasters(lun);
     now += MasterElection.FAILBACK_DELAY.toNanos() - 1;
-    third.look(lun);
+    third.checkMasters(lun);
     assertThat(master()).contains(1);
     now++;
-    third.look(lun);
+    third.checkMasters(lun);
     assertThat(master()).contains(3);
   }
 
@@ -246,17 +247,18 @@ class MasterElectionTest {
     look();
     assertThat(master()).contains(2);
 
-    var all = new AtomicReference<>(Heads.of(List.of(linked(1, 9), linked(2, 2), linked(3, 3))));
+    var all =
+        new AtomicReference<>(HeadsSnapshot.of(List.of(linked(1, 9), linked(2, 2), linked(3, 3))));
     var back = new MasterElection(1, all::get, env);
     LogicalUnitFactory.Unit unit = proxied(1, all::get);
-    back.look(Map.of(ARRAY, unit));
+    back.checkMasters(Map.of(ARRAY, unit));
     now += MasterElection.FAILBACK_DELAY.multipliedBy(2).toNanos();
-    back.look(Map.of(ARRAY, unit));
+    back.checkMasters(Map.of(ARRAY, unit));
     assertThat(back.failBack(ARRAY, unit).orElse("")).contains("the only path");
     assertThat(master()).contains(2);
 
     all.set(all.get().without(incarnation -> incarnation == 3));
-    back.look(Map.of(ARRAY, unit));
+    back.checkMasters(Map.of(ARRAY, unit));
     assertThat(master()).contains(1);
   }
 }

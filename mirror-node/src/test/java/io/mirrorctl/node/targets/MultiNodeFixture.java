@@ -32,7 +32,7 @@ abstract class MultiNodeFixture {
     server.close();
   }
 
-  static boolean hasRecord(JointNode node, UUID array) {
+  static boolean hasRecord(MultiHeadTestNode node, UUID array) {
     try {
       return node.store.luns().contains(array);
     } catch (IOException e) {
@@ -40,7 +40,7 @@ abstract class MultiNodeFixture {
     }
   }
 
-  static boolean isMaster(JointNode node, UUID array) {
+  static boolean isMaster(MultiHeadTestNode node, UUID array) {
     LunRecord record = node.joint.served().units().get(array).state().record();
     return node.joint.heads().master(record.roles(), array).isPresent();
   }

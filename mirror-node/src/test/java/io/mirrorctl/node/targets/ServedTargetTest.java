@@ -5,16 +5,16 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.MasterPath;
+import io.mirrorctl.scsi.LogicalUnitProperties;
+import io.mirrorctl.scsi.MasterForwardingPath;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -32,12 +32,12 @@ class ServedTargetTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public MasterPath proxy() {
+          public MasterForwardingPath proxy() {
             throw new OutOfMemoryError("planted");
           }
         };
-    var shape = new UnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
-    LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
+    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    LunState state = LunState.open(new NoOpLunStore(), 1, Env.system());
     var scsi = new ScsiTarget(NAME);
     var disk = new SimDisk("data", 1 << 20);
     scsi.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));

@@ -5,8 +5,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
 import java.util.List;
@@ -27,7 +27,7 @@ public final class SimulatedUnit {
   private final UUID array;
   private final int group;
   private final long incarnation;
-  private final SharedTargets store;
+  private final ClusterTargetStore store;
   private final ScsiTarget target;
   private final CommandProxy link;
   private final MasterElection masters;
@@ -46,13 +46,13 @@ public final class SimulatedUnit {
     this.array = array;
     this.group = group;
     this.incarnation = node.standing().incarnation();
-    this.store = new SharedTargets(node);
+    this.store = new ClusterTargetStore(node);
     this.target = new ScsiTarget(TARGET, incarnation);
     this.link = new CommandProxy(_ -> Optional.of(target), env);
     this.roster = new HeadRoster(group, store);
     this.masters = new MasterElection(group, roster::heads, env);
-    var groups = new HeadGroups(array, mode, group, roster::heads, link);
-    var shape = new UnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
+    var groups = new HeadPortGroups(array, mode, group, roster::heads, link);
+    var shape = new LogicalUnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
     this.units =
         Map.of(
@@ -92,14 +92,14 @@ public final class SimulatedUnit {
    * which a third head cannot know.
    */
   public Object view() {
-    Heads now = roster.heads();
+    HeadsSnapshot now = roster.heads();
     return List.of(now, link.isReachable() || !now.isLinked(group));
   }
 
-  /** Performs the check that {@link JointTargets} runs periodically. */
+  /** Performs the check that {@link MultiHeadTargetService} runs periodically. */
   public void look() throws IOException {
     var entry =
-        new HeadEntry(
+        new HeadRegistration(
             group,
             "n" + group,
             incarnation,
@@ -108,7 +108,7 @@ public final class SimulatedUnit {
             List.of(array.toString()),
             Map.of());
     roster.publish(entry);
-    masters.look(units);
+    masters.checkMasters(units);
   }
 
   private void meet() {

@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.targets.NodeTargets.LoginReport;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
@@ -43,8 +43,9 @@ abstract class SingleNodeFixture {
     }
   }
 
-  NodeTargets open() throws IOException {
-    var targets = new NodeTargets("n1", directory.resolve("targets"), arrays, told, Env.system());
+  NodeTargetManager open() throws IOException {
+    var targets =
+        new NodeTargetManager("n1", directory.resolve("targets"), arrays, told, Env.system());
     try {
       targets.load();
     } catch (IOException e) {
@@ -67,12 +68,12 @@ abstract class SingleNodeFixture {
     return new TargetChange.Allow(DISKS, initiator);
   }
 
-  static Nexus connect(NodeTargets targets, String initiator, Runnable end)
+  static Nexus connect(NodeTargetManager targets, String initiator, Runnable end)
       throws TargetDirectory.Unavailable {
     return targets.logins().connect(DISKS, new InitiatorPort(initiator, 1), 1, end);
   }
 
-  static int numberOf(NodeTargets targets) {
+  static int numberOf(NodeTargetManager targets) {
     return targets.known().localRecord(DISKS).orElseThrow().luns().stream()
         .filter(lun -> lun.array().equals("vol"))
         .mapToInt(TargetRecord.Lun::number)

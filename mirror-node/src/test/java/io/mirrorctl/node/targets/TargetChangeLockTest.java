@@ -12,7 +12,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.ha.HeadGates;
+import io.mirrorctl.ha.ClusterLunGateManager;
 import io.mirrorctl.ha.RealMember;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -38,7 +38,8 @@ class TargetChangeLockTest {
 
     Follower(EmbeddedZooKeeper server, int number) throws IOException {
       member = new RealMember(server, "/turns", number);
-      Lockspace heads = HeadGates.join(member.node(), member.membership(), Map.of()).lockspace();
+      Lockspace heads =
+          ClusterLunGateManager.join(member.node(), member.membership(), Map.of()).lockspace();
       turn = new TargetChangeLock(heads, () -> known = changed.get(), Env.system());
       turn.begin();
     }

@@ -21,7 +21,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   @Test
   void configuredTargetsBecomeWhatTheConfigurationSays() throws IOException {
     var only = new WantedTarget(DISKS, List.of(map()), List.of(allow(HOST)));
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS + "2"));
       arrays.inUse = false;
       var wanted = new TargetConfigApplier(List.of(only), targets);
@@ -50,7 +50,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
 
   @Test
   void aConfiguredLunThatIsRefusedKeepsNoOtherFromBeingServed() throws Exception {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
@@ -75,7 +75,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
         List.of(List.of("logs", "mail", "vol", "db", "web"), List.of("vol", "web", "logs"))) {
       Path state = Files.createTempDirectory(directory, "state");
       arrays.away.addAll(List.of("mail", "web", "db", "vol", "logs"));
-      try (var targets = new NodeTargets("n1", state, arrays, told, Env.system())) {
+      try (var targets = new NodeTargetManager("n1", state, arrays, told, Env.system())) {
         targets.load();
         var configured = new TargetConfigApplier(wanted, targets);
         assertThat(configured.apply()).hasSize(5);
@@ -96,7 +96,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
     var proxy =
         new WantedTarget(
             DISKS, Optional.of(TargetMode.PROXY), List.of(map()), List.of(allow(HOST)));
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       var wanted = new TargetConfigApplier(List.of(proxy), targets);
       assertThatThrownBy(wanted::apply).hasMessageContaining("belongs to no cluster");
       targets.operations().change(new TargetChange.Create(DISKS));
@@ -119,7 +119,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
     var proof = new TargetRecord.Proof("host", secret.toString());
     var host = new TargetChange.Allow(DISKS, HOST, Optional.of(proof), Optional.empty());
     var only = new WantedTarget(DISKS, List.of(map()), List.of(host, allow(HOST + "2")));
-    try (var node = new NodeTargets("n1", arrays, told, Env.system());
+    try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
       node.begin(Optional.empty(), records, () -> true);
       var wanted = new TargetConfigApplier(List.of(only), node);
@@ -141,7 +141,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
 
   @Test
   void aPendingLunIsSavedAndAnUnmappedOneDoesNotReturn() throws IOException {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       var wanted =
           new TargetConfigApplier(
               List.of(new WantedTarget(DISKS, List.of(map()), List.of())), targets);

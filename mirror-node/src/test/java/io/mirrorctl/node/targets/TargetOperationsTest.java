@@ -25,7 +25,7 @@ class TargetOperationsTest extends SingleNodeFixture {
 
   @Test
   void othersCanWriteAgainThoughTheEndOfTheArrayCannotBeGivenBack() throws IOException {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(atomic());
       arrays.endFails = true;
@@ -37,7 +37,7 @@ class TargetOperationsTest extends SingleNodeFixture {
 
   @Test
   void anArrayWhoseRecordCannotBeWrittenKeepsItsSize() throws IOException {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       Path inTheWay = directory.resolve("targets").resolve(ARRAY + ".lun").resolve("directory");
       Files.createDirectories(inTheWay);
@@ -51,13 +51,13 @@ class TargetOperationsTest extends SingleNodeFixture {
   @Test
   void anArrayHasAtomicWritesAsLongAsItIsSuchALun() throws IOException {
     Path file = directory.resolve("targets").resolve(DISKS + ".target");
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(atomic());
       assertThat(arrays.atomic).containsExactly(ARRAY);
       assertThat(Files.readString(file)).contains("\"atomic\":true");
     }
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isTrue();
       targets.operations().change(new TargetChange.Unmap(DISKS, 0));
       assertThat(arrays.atomic).isEmpty();
@@ -66,7 +66,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       // The record has the same form as before atomic writes existed.
       assertThat(Files.readString(file)).doesNotContain("atomic");
     }
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isFalse();
     }
   }
@@ -74,7 +74,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   @Test
   void onlyTheDeniedInitiatorLosesItsSessions() throws Exception {
     var ended = new AtomicInteger();
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(allow(HOST));
       targets.operations().change(allow(HOST + "2"));
@@ -103,12 +103,12 @@ class TargetOperationsTest extends SingleNodeFixture {
 
   @Test
   void aTargetInUseIsNotDeleted() throws Exception {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
       Nexus nexus = connect(targets, HOST, () -> {});
-      KnownTargets.Use use = targets.known().use(ARRAY).orElseThrow();
+      TargetRegistry.Use use = targets.known().use(ARRAY).orElseThrow();
       assertThat(use).hasToString("LUN 0 of " + DISKS);
       assertThat(use.initiators()).containsExactly(HOST);
       assertThatThrownBy(() -> targets.operations().change(new TargetChange.Delete(DISKS)))
@@ -129,7 +129,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   void oneDiskThatHangsKeepsOnlyItsOwnArrayFromOthers() throws IOException {
     for (String stuck : List.of("a", "b", "c")) {
       arrays.claimed.clear();
-      try (NodeTargets targets = open()) {
+      try (NodeTargetManager targets = open()) {
         targets.operations().change(new TargetChange.Create(DISKS));
         for (String array : List.of("a", "b", "c")) {
           targets.operations().change(map(array));
@@ -146,7 +146,7 @@ class TargetOperationsTest extends SingleNodeFixture {
 
   @Test
   void aNumberIsNotReusedWhileAHostMayStillUseItForTheOldArray() throws Exception {
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
@@ -162,7 +162,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       host.close();
       assertThat(targets.operations().change(map("other").at(0))).contains("other is LUN 0");
     }
-    try (NodeTargets targets = open()) {
+    try (NodeTargetManager targets = open()) {
       // LUN 0 is in use, and LUN 1 belonged to the array named other.
       assertThat(targets.operations().change(map())).contains("vol is LUN 2");
     }

@@ -2,14 +2,16 @@ package io.mirrorctl.ha.link;
 
 import static java.util.stream.Collectors.toUnmodifiableMap;
 
-import io.mirrorctl.ha.link.BufferLoan.Region;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Map;
 
 /**
- * The 16-byte header that precedes each payload on the interlink. The header contains the payload's length, channel, kind and flags, and the ID of the operation to which the payload belongs.
+ * The 16-byte header that precedes each payload on the interlink. The header contains the payload's
+ * length, channel, kind and flags, and the ID of the operation to which the payload belongs.
+ *
  * @param last whether the frame ends a text or a transfer
  */
 record Frame(Kind kind, boolean last, int length, long id) {
@@ -54,12 +56,11 @@ record Frame(Kind kind, boolean last, int length, long id) {
     GOODBYE(0, 6, Form.MESSAGE),
     COMMAND(1, 1, Form.MESSAGE),
     /**
-     * A command or a result with all its data inline. This frame type is sent only if the other head supports it.
+     * A command or a result with all its data inline. This frame type is sent only if the other
+     * head supports it.
      */
     LOADED_COMMAND(1, 2, Form.LOADED),
-    /**
-     * Data that the sending head transfers without a preceding request.
-     */
+    /** Data that the sending head transfers without a preceding request. */
     PUSH(2, 1, Form.PIECE),
     /** A request to transfer data from one buffer location to another. */
     PULL(2, 2, Form.MESSAGE),
@@ -67,16 +68,15 @@ record Frame(Kind kind, boolean last, int length, long id) {
     PULLED(2, 3, Form.PIECE),
     /** The completion of a push, or of a pull that has failed. */
     DONE(2, 4, Form.MESSAGE),
-    /**
-     * A frame type that no release sends and that the receiver ignores.
-     */
+    /** A frame type that no release sends and that the receiver ignores. */
     NOTICE(3, 1, Form.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
     /**
-     * The channel and the number combined into one 16-bit value, as the two bytes are read from the header.
+     * The channel and the number combined into one 16-bit value, as the two bytes are read from the
+     * header.
      */
     private final int code;
 
@@ -116,10 +116,12 @@ record Frame(Kind kind, boolean last, int length, long id) {
     }
     if (!kind.form.allows(length)) {
       throw new ProtocolViolation(
-          "received a %s frame with an invalid length of %s bytes".formatted(kind, Integer.toUnsignedString(length)));
+          "received a %s frame with an invalid length of %s bytes"
+              .formatted(kind, Integer.toUnsignedString(length)));
     }
     if ((flags & ~LAST) != 0 || (flags != 0 && kind.hasMessage())) {
-      throw new ProtocolViolation("received a %s frame with invalid flags 0x%04x".formatted(kind, flags));
+      throw new ProtocolViolation(
+          "received a %s frame with invalid flags 0x%04x".formatted(kind, flags));
     }
     return new Frame(kind, flags == LAST, length, id);
   }

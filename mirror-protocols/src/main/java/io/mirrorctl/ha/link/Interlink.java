@@ -2,13 +2,13 @@ package io.mirrorctl.ha.link;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.ListeningSocket;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.Quota;
 import io.mirrorctl.net.TlsStream;
@@ -36,7 +36,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The connection manager that keeps this head connected to the other head, as long as both have the
- * same {@link LinkTerms}. The head with the lower node number initiates the connection.
+ * same {@link LinkCompatibilitySettings}. The head with the lower node number initiates the
+ * connection.
  *
  * <p>The state of the link does not determine which head may execute commands.
  *
@@ -64,7 +65,7 @@ public final class Interlink implements Closeable {
   private final LinkTls tls;
   private final LinkView view;
   private final LinkListener listener;
-  private final Listener acceptor;
+  private final ListeningSocket acceptor;
   private final ConnectionWatchdog watch;
   private final Quota incomingConnections = new Quota(MAX_INCOMING_CONNECTIONS);
 
@@ -87,7 +88,8 @@ public final class Interlink implements Closeable {
   private volatile boolean closed;
   private volatile InterlinkStatus status;
 
-  private Interlink(Env env, LinkTls tls, LinkView view, LinkListener listener, Listener door) {
+  private Interlink(
+      Env env, LinkTls tls, LinkView view, LinkListener listener, ListeningSocket door) {
     this.env = env;
     this.tls = tls;
     this.view = view;
@@ -107,7 +109,7 @@ public final class Interlink implements Closeable {
       throws IOException {
     var tls = new LinkTls(config);
     tls.check(view.self().name());
-    Listener door = Listener.openAll(List.of(config.address()), List.of()).getFirst();
+    ListeningSocket door = ListeningSocket.openAll(List.of(config.address()), List.of()).getFirst();
     var link = new Interlink(env, tls, view, listener, door);
     try {
       link.startThread(link.watch);
@@ -236,7 +238,8 @@ public final class Interlink implements Closeable {
         || !incomingConnections.tryTake()) {
       LOG.log(
           Level.DEBUG,
-          "interlink {0}: connection closed because no connection from another head is" + " expected",
+          "interlink {0}: connection closed because no connection from another head is"
+              + " expected",
           acceptor.peer(socket));
       socket.close();
       return;
@@ -274,7 +277,8 @@ public final class Interlink implements Closeable {
       run(agree(line, dialled, other));
       return true;
     } catch (IOException e) {
-      recordFailure(other, e.getMessage() == null ? "closed by the other head" : e.getMessage());
+      recordFailure(
+          other, e.getMessage() == null ? "the other head closed the connection" : e.getMessage());
       return false;
     } finally {
       sockets.remove(line);
@@ -294,9 +298,9 @@ public final class Interlink implements Closeable {
       TlsStream transport = tls.handshake(line, dialled, other.name());
       transport.enlargeBuffers(LinkQueue.WRITE_BYTES);
       ByteBuffer memory = ByteBuffer.allocate(LinkQueue.WRITE_BYTES);
-      var input = new ConnectionInput(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
-      LinkTerms terms = view.terms();
-      Moment before = Moment.now(env.ticker(), env.wallClock());
+      var input = new ConnectionInputBuffer(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
+      LinkCompatibilitySettings terms = view.terms();
+      DualClockTimestamp before = DualClockTimestamp.now(env.ticker(), env.wallClock());
       boolean takesLoaded =
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
@@ -305,7 +309,8 @@ public final class Interlink implements Closeable {
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
     } catch (
         SSLException
-            e) { // In TLS, the connecting side can finish the handshake before the other side has accepted its certificate.
+            e) { // In TLS, the connecting side can finish the handshake before the other side has
+                 // accepted its certificate.
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
@@ -349,7 +354,9 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Makes the given session the current one. The previous session, which the other head has abandoned, is ended first, and this method waits until it has stopped.
+   * Makes the given session the current one. The previous session, which the other head has
+   * abandoned, is ended first, and this method waits until it has stopped.
+   *
    * @return false if the new session is no longer needed either
    */
   private boolean takeOver(LinkSession session) {
@@ -395,9 +402,7 @@ public final class Interlink implements Closeable {
             status.connections() + (up ? 1 : 0));
   }
 
-  /**
-   * Records why the interlink is not connected. A reason that repeats is logged only once.
-   */
+  /** Records why the interlink is not connected. A reason that repeats is logged only once. */
   private void recordFailure(LinkPeer other, String why) {
     if (closed || status.up()) {
       LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
@@ -447,7 +452,8 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * The source of a head's information about itself and the other head. The interlink queries this source again for each connection. The methods must not block.
+   * The source of a head's information about itself and the other head. The interlink queries this
+   * source again for each connection. The methods must not block.
    */
   public interface LinkView {
 
@@ -458,7 +464,7 @@ public final class Interlink implements Closeable {
     Optional<LinkPeer> other();
 
     /** Returns the settings that must be the same on both heads. */
-    LinkTerms terms();
+    LinkCompatibilitySettings terms();
   }
 
   /**

@@ -8,7 +8,7 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Sets;
 import io.mirrorctl.ha.link.Frame.Kind;
 import io.mirrorctl.ha.link.LinkHandshake.Hello.Difference;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.ByteArrayOutputStream;
@@ -39,9 +39,9 @@ final class LinkHandshake {
   private static final int TAKES_LOADED = 1;
 
   private final Transport transport;
-  private final ConnectionInput input;
+  private final ConnectionInputBuffer input;
 
-  LinkHandshake(Transport transport, ConnectionInput input) {
+  LinkHandshake(Transport transport, ConnectionInputBuffer input) {
     this.transport = transport;
     this.input = input;
   }
@@ -76,7 +76,8 @@ final class LinkHandshake {
   }
 
   /**
-   * Reads the other head's reply before the connection is closed. Closing earlier could prevent the other head from learning why it was refused.
+   * Reads the other head's reply before the connection is closed. Closing earlier could prevent the
+   * other head from learning why it was refused.
    */
   private void drainReply() {
     try {
@@ -98,7 +99,7 @@ final class LinkHandshake {
       case REFUSED -> {
         String why = Hello.text(readText(frame));
         throw new IOException(
-            "the other head says that the heads differ in "
+            "the other head reports that the heads differ in "
                 + why.substring(0, Math.min(why.length(), MAX_SHOWN_CHARS))
                     .replaceAll("\\p{Cntrl}", "?"));
       }
@@ -126,7 +127,8 @@ final class LinkHandshake {
   private byte[] readText(Kind kind) throws IOException {
     Frame frame = next();
     if (frame.kind() != kind) {
-      throw new ProtocolViolation("received a %s frame instead of %s".formatted(frame.kind(), kind));
+      throw new ProtocolViolation(
+          "received a %s frame instead of %s".formatted(frame.kind(), kind));
     }
     return readText(frame);
   }
@@ -146,14 +148,15 @@ final class LinkHandshake {
       }
       frame = next();
       if (frame.kind() != first.kind()) {
-        throw new ProtocolViolation("received a %s frame in the middle of a %s text".formatted(frame.kind(), first.kind()));
+        throw new ProtocolViolation(
+            "received a %s frame in the middle of a %s text".formatted(frame.kind(), first.kind()));
       }
     }
   }
 
   private Frame next() throws IOException {
     if (!input.await(Frame.HEADER_BYTES)) {
-      throw new EOFException("closed by the other head");
+      throw new EOFException("the other head closed the connection");
     }
     return Frame.read(input.bytes());
   }
@@ -168,7 +171,9 @@ final class LinkHandshake {
     private static final String VERSION_FIELD = "interlink";
 
     /**
-     * The version of the interlink protocol, which is independent of the release. Heads with different protocol versions do not connect. To stay compatible, announce a new feature in a field that earlier releases fill with zeroes, as READY does.
+     * The version of the interlink protocol, which is independent of the release. Heads with
+     * different protocol versions do not connect. To stay compatible, announce a new feature in a
+     * field that earlier releases fill with zeroes, as READY does.
      */
     private static final String VERSION = "2";
 
@@ -197,9 +202,10 @@ final class LinkHandshake {
     }
 
     /**
-     * Returns the hello message that the given head sends. The other head uses this method to compute the hello that it expects.
+     * Returns the hello message that the given head sends. The other head uses this method to
+     * compute the hello that it expects.
      */
-    static Hello of(LinkPeer head, LinkTerms terms) {
+    static Hello of(LinkPeer head, LinkCompatibilitySettings terms) {
       return new Hello(
           ImmutableMap.<String, String>builder()
               .put(VERSION_FIELD, VERSION)

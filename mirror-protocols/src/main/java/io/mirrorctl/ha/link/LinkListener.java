@@ -4,7 +4,9 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 
 /**
- * A listener that receives everything that arrives over the interlink, in order and on one thread at a time. The listener must not block, because the other head receives no responses while the calling thread is blocked.
+ * A listener that receives everything that arrives over the interlink, in order and on one thread
+ * at a time. The listener must not block, because the other head receives no responses while the
+ * calling thread is blocked.
  */
 public interface LinkListener {
 
@@ -22,7 +24,10 @@ public interface LinkListener {
   void received(LinkSession link, long id, ByteBuffer message) throws ProtocolViolation;
 
   /**
-   * Reports that the heads are no longer connected. All pending transfers have ended, and no further calls follow for this link. A lost link does not indicate whether the other head is alive.
+   * Reports that the heads are no longer connected. All pending transfers have ended, and no
+   * further calls follow for this link. A lost link does not indicate whether the other head is
+   * alive.
+   *
    * @param why a human-readable reason
    */
   void down(LinkSession link, String why);

@@ -1,11 +1,11 @@
 package io.mirrorctl.ha.link;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.Frame.Kind;
-import io.mirrorctl.net.Outbox;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.OutgoingMessageQueue;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -24,12 +24,13 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: safe to call from any thread; no method blocks.
  */
-final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
+final class LinkQueue implements OutgoingMessageQueue.SendListener<LinkQueue.Parcel> {
   /** The maximum number of queued messages that this head has initiated. */
   private static final int MAX_MESSAGES = 1024;
 
   /**
-   * The maximum number of queued messages including replies, which may exceed {@link #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
+   * The maximum number of queued messages including replies, which may exceed {@link
+   * #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
    */
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
@@ -45,7 +46,8 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   private static final int ONE_MESSAGE = Frame.HEADER_BYTES + Frame.MESSAGE_BYTES;
 
   /**
-   * The size at which nothing more is added to a socket write. This size corresponds to about twenty requests of 4 KiB.
+   * The size at which nothing more is added to a socket write. This size corresponds to about
+   * twenty requests of 4 KiB.
    */
   private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
 
@@ -56,16 +58,17 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   static final int WRITE_BYTES = WRITE_THRESHOLD_BYTES + Frame.MAX_BYTES + ONE_MESSAGE;
 
   /**
-   * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content means success.
+   * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content
+   * means success.
    */
   static final Consumer<ByteBuffer> NOTHING = _ -> {};
 
   /** The content of {@link Kind#DONE} if a buffer is no longer lent. */
   static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
 
-  private final LentBuffers buffers;
+  private final RemoteBufferRegistry buffers;
   private final Consumer<String> end;
-  private final Outbox<Parcel> outbox;
+  private final OutgoingMessageQueue<Parcel> outbox;
   private final Runnable writing;
 
   /** The number of messages that have not been sent yet. */
@@ -88,10 +91,11 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
    * @param patient the executor for writes that have to wait for the other head
    * @param end called with the reason when nothing more can be sent
    */
-  LinkQueue(Transport transport, LentBuffers buffers, Executor patient, Consumer<String> end) {
+  LinkQueue(
+      Transport transport, RemoteBufferRegistry buffers, Executor patient, Consumer<String> end) {
     this.buffers = buffers;
     this.end = end;
-    this.outbox = new Outbox<>(transport, new WriteBuffer(), patient, this);
+    this.outbox = new OutgoingMessageQueue<>(transport, new WriteBuffer(), patient, this);
     this.writing = outbox::sendWithoutWaiting;
   }
 
@@ -99,9 +103,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   interface Parcel {
     void writeTo(ByteBuffer out);
 
-    /**
-     * Reports that the item has been sent or will never be sent.
-     */
+    /** Reports that the item has been sent or will never be sent. */
     void gone();
   }
 
@@ -128,7 +130,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
    *
    * @param content writes the content with relative puts; the rest of the message is zeroes
    */
-  LinkResult send(Kind kind, long id, Consumer<ByteBuffer> content) {
+  LinkRequestResult send(Kind kind, long id, Consumer<ByteBuffer> content) {
     return send(new Message(encode(kind, id, content), null, messages::decrementAndGet));
   }
 
@@ -139,7 +141,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
    * @param whenGone the completion callback, which is called only if the message was queued and
    *     must not block
    */
-  LinkResult send(
+  LinkRequestResult send(
       Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
     ByteBuffer message = encode(kind, id, data.remaining(), content);
     return send(
@@ -152,15 +154,15 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
             }));
   }
 
-  private LinkResult send(Message message) {
+  private LinkRequestResult send(Message message) {
     if (closed) {
-      return LinkResult.DISCONNECTED;
+      return LinkRequestResult.DISCONNECTED;
     }
     if (messages.get() >= MAX_MESSAGES) {
-      return LinkResult.BUSY;
+      return LinkRequestResult.BUSY;
     }
     add(message);
-    return LinkResult.SUCCESS;
+    return LinkRequestResult.SUCCESS;
   }
 
   /**
@@ -181,7 +183,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   private void add(Message message) {
     messages.incrementAndGet();
     outbox.add(message);
-    CompletionBurst.afterwards(writing);
+    IoCompletionGroup.afterwards(writing);
   }
 
   static ByteBuffer encode(Kind kind, long id, Consumer<ByteBuffer> content) {
@@ -222,7 +224,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
         outbox.add(transfers.remove());
       }
     }
-    CompletionBurst.afterwards(writing);
+    IoCompletionGroup.afterwards(writing);
   }
 
   /**
@@ -319,7 +321,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   }
 
   /** The data that is sent in one write. */
-  private static final class WriteBuffer implements Outbox.BatchEncoder<Parcel> {
+  private static final class WriteBuffer implements OutgoingMessageQueue.BatchEncoder<Parcel> {
     private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
 
     private final ByteBuffer[] outs = {out};

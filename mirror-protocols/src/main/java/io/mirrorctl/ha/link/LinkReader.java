@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.env.Env;
 import java.util.ArrayList;
 import java.util.List;
@@ -13,11 +13,15 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The reader thread of an interlink. The reader also submits the commands that arrive together, so that no other thread has to be woken for them. The reader does not wait for those commands to complete, because measurements showed that waiting costs more system calls than it saves.
+ * The reader thread of an interlink. The reader also submits the commands that arrive together, so
+ * that no other thread has to be woken for them. The reader does not wait for those commands to
+ * complete, because measurements showed that waiting costs more system calls than it saves.
  *
- * <p>A disk may block the reader while it submits commands. {@link #replaceIfBlocked} then starts another thread that continues reading, so that pings are still answered.
+ * <p>A disk may block the reader while it submits commands. {@link #replaceIfBlocked} then starts
+ * another thread that continues reading, so that pings are still answered.
  *
- * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link #replaceIfBlocked}.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
+ * #replaceIfBlocked}.
  */
 final class LinkReader {
   /**
@@ -57,9 +61,7 @@ final class LinkReader {
   /** The submission that was in progress at the previous call of {@link #replaceIfBlocked}. */
   private @Nullable List<Consumer<Batch>> lastSeen;
 
-  /**
-   * The number of former reader threads that are still blocked by a disk.
-   */
+  /** The number of former reader threads that are still blocked by a disk. */
   private final AtomicInteger held = new AtomicInteger();
 
   LinkReader(Env env, Source source) {
@@ -96,7 +98,7 @@ final class LinkReader {
   private void read() {
     reading = Thread.currentThread();
     try {
-      CompletionBurst.of(source::read);
+      IoCompletionGroup.of(source::read);
     } finally {
       reading = null;
     }
@@ -108,7 +110,9 @@ final class LinkReader {
   private boolean submitArrived() {
     List<Consumer<Batch>> arrived = starts;
     starts = new ArrayList<>();
-    if (held.get() > 0) { // The disk that blocks a former reader could also block this thread, so submit on another thread.
+    if (held.get()
+        > 0) { // The disk that blocks a former reader could also block this thread, so submit on
+               // another thread.
       env.ioWhenPossible(() -> submit(arrived));
       return true;
     }
@@ -118,7 +122,8 @@ final class LinkReader {
   }
 
   /**
-   * Submits a group of commands. This method never throws, because only the current reader may report that reading has stopped, and this thread may have been replaced.
+   * Submits a group of commands. This method never throws, because only the current reader may
+   * report that reading has stopped, and this thread may have been replaced.
    */
   private void submit(List<Consumer<Batch>> together) {
     try {
@@ -139,7 +144,8 @@ final class LinkReader {
   }
 
   /**
-   * Starts another reader thread if the reader is still submitting the same commands as at the previous call.
+   * Starts another reader thread if the reader is still submitting the same commands as at the
+   * previous call.
    */
   @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
   void replaceIfBlocked() {

@@ -6,12 +6,12 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
-import io.mirrorctl.ha.link.BufferLoan.Access;
-import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.Frame.Kind;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
@@ -29,9 +29,11 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One connection between two heads, from the completion of the handshake until the connection ends. Each new connection is a new session, so traffic from different connections is never confused.
+ * One connection between two heads, from the completion of the handshake until the connection ends.
+ * Each new connection is a new session, so traffic from different connections is never confused.
  *
- * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and calls the listener and the completions.
+ * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
+ * calls the listener and the completions.
  */
 public final class LinkSession implements ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(LinkSession.class.getName());
@@ -44,7 +46,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * A callback that is called once with the outcome of a transfer that started with {@link
-   * LinkResult#WAIT}.
+   * LinkRequestResult#WAIT}.
    */
   @FunctionalInterface
   public interface Completion {
@@ -53,16 +55,16 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
      *
      * @param how SUCCESS, ERROR or DISCONNECTED
      */
-    void ended(LinkResult how);
+    void ended(LinkRequestResult how);
   }
 
   private final Env env;
   private final Transport transport;
-  private final ConnectionInput input;
+  private final ConnectionInputBuffer input;
   private final LinkPeer peer;
   private final LinkListener listener;
-  private final PingTimes pings;
-  private final LentBuffers buffers = new LentBuffers(BUFFERS, BUFFER_BYTES);
+  private final PingTracker pings;
+  private final RemoteBufferRegistry buffers = new RemoteBufferRegistry(BUFFERS, BUFFER_BYTES);
   private final LinkQueue queue;
   private final LinkReader reader;
   private final boolean acceptsInline;
@@ -97,17 +99,17 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   LinkSession(
       Env env,
       Transport transport,
-      ConnectionInput input,
+      ConnectionInputBuffer input,
       LinkPeer peer,
       LinkListener listener,
-      Moment agreed,
+      DualClockTimestamp agreed,
       boolean takesLoaded) {
     this.env = env;
     this.transport = transport;
     this.input = input;
     this.peer = peer;
     this.listener = listener;
-    this.pings = new PingTimes(agreed);
+    this.pings = new PingTracker(agreed);
     this.acceptsInline = takesLoaded;
     this.queue = new LinkQueue(transport, buffers, env::ioWhenPossible, this::end);
     this.reader = new LinkReader(env, new Frames());
@@ -115,13 +117,13 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
 
   /** A transfer that this head has started. */
   private static final class PendingTransfer {
-    private final BufferLoan memory;
+    private final RemoteBufferHandle memory;
     private final Completion completion;
 
     /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
     private int missing;
 
-    PendingTransfer(BufferLoan memory, int missing, Completion completion) {
+    PendingTransfer(RemoteBufferHandle memory, int missing, Completion completion) {
       this.memory = memory;
       this.missing = missing;
       this.completion = completion;
@@ -142,12 +144,13 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    * @param content writes up to 256 bytes with relative puts, in little-endian order
    * @return SUCCESS, BUSY or DISCONNECTED
    */
-  public LinkResult send(long id, Consumer<ByteBuffer> content) {
+  public LinkRequestResult send(long id, Consumer<ByteBuffer> content) {
     return queue.send(Kind.COMMAND, id, content);
   }
 
   /**
-   * Returns whether data of this size can be sent with {@link #sendInline}. Data that cannot be sent inline must be transferred through {@link #lend}.
+   * Returns whether data of this size can be sent with {@link #sendInline}. Data that cannot be
+   * sent inline must be transferred through {@link #lend}.
    */
   public boolean acceptsInline(int bytes) {
     return acceptsInline && bytes <= Frame.PIECE_BYTES;
@@ -161,7 +164,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    * @param whenGone called once if this method returns SUCCESS; must not block
    * @return the same results as {@link #send}
    */
-  public LinkResult sendInline(
+  public LinkRequestResult sendInline(
       long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
     return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
   }
@@ -180,7 +183,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    *
    * @return the loan, or null if too many buffers are lent
    */
-  public @Nullable BufferLoan lend(ByteBuffer memory, Access access) {
+  public @Nullable RemoteBufferHandle lend(ByteBuffer memory, Access access) {
     return buffers.lend(memory, access);
   }
 
@@ -190,7 +193,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    * @param data belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not sent
    */
-  public LinkResult push(ByteBuffer data, Region to, Completion completion) {
+  public LinkRequestResult push(ByteBuffer data, Region to, Completion completion) {
     return push(data, to, null, completion);
   }
 
@@ -201,12 +204,12 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    * @param id the ID of the message; this parameter and the content are as for {@link #send}
    * @return WAIT, or the reason why neither the data nor the message is sent
    */
-  public LinkResult push(
+  public LinkRequestResult push(
       ByteBuffer data, Region to, long id, Consumer<ByteBuffer> content, Completion completion) {
     return push(data, to, LinkQueue.encode(Kind.COMMAND, id, content), completion);
   }
 
-  private LinkResult push(
+  private LinkRequestResult push(
       ByteBuffer data, Region to, @Nullable ByteBuffer behind, Completion completion) {
     return begin(
         data,
@@ -214,7 +217,9 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
         to,
         completion,
         (id, here) ->
-            queue.send(Kind.PUSH, id, here, to, behind) ? LinkResult.SUCCESS : LinkResult.BUSY);
+            queue.send(Kind.PUSH, id, here, to, behind)
+                ? LinkRequestResult.SUCCESS
+                : LinkRequestResult.BUSY);
   }
 
   /**
@@ -223,7 +228,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
    * @param into belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not requested
    */
-  public LinkResult pull(Region from, ByteBuffer into, Completion completion) {
+  public LinkRequestResult pull(Region from, ByteBuffer into, Completion completion) {
     return begin(
         into,
         Access.WRITE,
@@ -240,38 +245,38 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   }
 
   private interface Start {
-    LinkResult of(long id, Region here);
+    LinkRequestResult of(long id, Region here);
   }
 
-  private LinkResult begin(
+  private LinkRequestResult begin(
       ByteBuffer data, Access access, Region there, Completion completion, Start start) {
     if (!data.hasRemaining()
         || data.remaining() > BUFFER_BYTES
         || data.remaining() != there.length()) {
-      return LinkResult.INVALID;
+      return LinkRequestResult.INVALID;
     }
-    BufferLoan memory = buffers.lend(data, access);
+    RemoteBufferHandle memory = buffers.lend(data, access);
     if (memory == null) {
-      return LinkResult.BUSY;
+      return LinkRequestResult.BUSY;
     }
     long id;
     synchronized (pending) {
       if (over) {
         memory.end();
-        return LinkResult.DISCONNECTED;
+        return LinkRequestResult.DISCONNECTED;
       }
       id = ++lastId;
       int missing = access == Access.WRITE ? there.length() : 0;
       pending.put(id, new PendingTransfer(memory, missing, completion));
     }
-    boolean isBusy = start.of(id, memory.place()) == LinkResult.BUSY;
+    boolean isBusy = start.of(id, memory.place()) == LinkRequestResult.BUSY;
     if (isBusy && remove(id) != null) {
       memory.end();
-      return LinkResult.BUSY;
+      return LinkRequestResult.BUSY;
     }
     // WAIT is correct even if the link goes down now, because the completion then reports the
     // disconnection.
-    return LinkResult.WAIT;
+    return LinkRequestResult.WAIT;
   }
 
   private @Nullable PendingTransfer begun(long id) {
@@ -289,7 +294,9 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   // ---- Age of messages
 
   /**
-   * Returns the number of the last ping received from the other head. If this head includes the number in a later message, the other head can compute an upper bound on that message's age; see {@link #nanosSince}.
+   * Returns the number of the last ping received from the other head. If this head includes the
+   * number in a later message, the other head can compute an upper bound on that message's age; see
+   * {@link #nanosSince}.
    */
   public long lastReceivedPing() {
     return lastReceivedPing;
@@ -305,8 +312,8 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
     return pings.nanosSince(ping, now());
   }
 
-  private Moment now() {
-    return Moment.now(env.ticker(), env.wallClock());
+  private DualClockTimestamp now() {
+    return DualClockTimestamp.now(env.ticker(), env.wallClock());
   }
 
   /**
@@ -316,7 +323,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   @Override
   public void check(long ticks) { // The ticks are not used, because the wall clock matters too.
     reader.replaceIfBlocked();
-    Moment now = now();
+    DualClockTimestamp now = now();
     if (pings.isSilent(now)) {
       end("no answer for 2 s");
     } else if (pings.isDue(now)) {
@@ -393,7 +400,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
       rest = ImmutableList.copyOf(pending.values());
       pending.clear();
     }
-    rest.forEach(one -> complete(one, LinkResult.DISCONNECTED));
+    rest.forEach(one -> complete(one, LinkRequestResult.DISCONNECTED));
     try {
       listener.down(this, reason());
     } catch (RuntimeException | Error e) {
@@ -401,7 +408,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
     }
   }
 
-  private void complete(PendingTransfer one, LinkResult how) {
+  private void complete(PendingTransfer one, LinkRequestResult how) {
     one.memory.end();
     try {
       one.completion.ended(how);
@@ -420,7 +427,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
           readOne();
         } while (!ended && isNextHere());
       } catch (IOException e) {
-        end(MoreObjects.firstNonNull(e.getMessage(), "closed by the other head"));
+        end(MoreObjects.firstNonNull(e.getMessage(), "the other head closed the connection"));
       }
     }
 
@@ -451,7 +458,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
 
   private void readOne() throws IOException {
     if (!input.await(Frame.HEADER_BYTES)) {
-      throw new IOException("closed by the other head");
+      throw new IOException("the other head closed the connection");
     }
     Frame frame = Frame.read(input.bytes());
     input.require(frame.length());
@@ -468,7 +475,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
         queue.answer(Kind.PONG, frame.id(), LinkQueue.NOTHING);
       }
       case PONG -> pings.answered(frame.id());
-      case GOODBYE -> end("closed by the other head");
+      case GOODBYE -> end("the other head closed the connection");
       case COMMAND, LOADED_COMMAND -> listener.received(this, frame.id(), payload);
       case NOTICE -> {}
       case PUSH -> {
@@ -486,10 +493,11 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
           throw new ProtocolViolation("received the completion of a transfer that has not ended");
         }
         boolean _ = remove(frame.id()) != null;
-        complete(one, good ? LinkResult.SUCCESS : LinkResult.ERROR);
+        complete(one, good ? LinkRequestResult.SUCCESS : LinkRequestResult.ERROR);
       }
       case HELLO, READY, REFUSED ->
-          throw new ProtocolViolation(frame.kind() + " was received after the handshake had completed");
+          throw new ProtocolViolation(
+              frame.kind() + " was received after the handshake had completed");
     }
   }
 
@@ -499,7 +507,9 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   private boolean put(ByteBuffer piece) throws ProtocolViolation {
     Region to = Region.read(piece);
     if (to.length() != piece.remaining()) {
-      throw new ProtocolViolation("received %d bytes, which does not match the length of %s".formatted(piece.remaining(), to));
+      throw new ProtocolViolation(
+          "received %d bytes, which does not match the length of %s"
+              .formatted(piece.remaining(), to));
     }
     return buffers.write(to, piece);
   }
@@ -513,7 +523,8 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
     if (!buffers.isReadable(from)) {
       queue.answer(Kind.DONE, id, LinkQueue.FAILED);
     } else if (!queue.send(Kind.PULLED, id, from, to, null)) {
-      throw new ProtocolViolation("the other head requested more transfers than it has buffers for");
+      throw new ProtocolViolation(
+          "the other head requested more transfers than it has buffers for");
     }
   }
 
@@ -529,7 +540,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
         throw new ProtocolViolation("a transfer ended %d bytes short".formatted(one.missing));
       }
       boolean _ = remove(frame.id()) != null;
-      complete(one, LinkResult.SUCCESS);
+      complete(one, LinkRequestResult.SUCCESS);
     }
   }
 

@@ -81,7 +81,8 @@ record LinkTls(LinkConfig files) {
     Set<String> names = names((X509Certificate) certificate);
     if (!names.contains(node)) {
       throw new IOException(
-          "the peer's certificate was issued for %s, but the other head is %s".formatted(names, node));
+          "the peer's certificate was issued for %s, but the other head is %s"
+              .formatted(names, node));
     }
     return transport;
   }
@@ -92,7 +93,8 @@ record LinkTls(LinkConfig files) {
   }
 
   /**
-   * Reads until the other head closes the connection. Closing first could prevent the other head from receiving the TLS alert that explains the failure.
+   * Reads until the other head closes the connection. Closing first could prevent the other head
+   * from receiving the TLS alert that explains the failure.
    */
   private static void drainUntilClosed(PeerSocket line) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);
@@ -133,7 +135,8 @@ record LinkTls(LinkConfig files) {
       return "the peer does not support TLS 1.3 (%s)".formatted(e.getMessage());
     }
     return isPeerAlert(e)
-        ? "the peer does not accept this head's certificate (%s); see the peer's log".formatted(e.getMessage())
+        ? "the peer does not accept this head's certificate (%s); see the peer's log"
+            .formatted(e.getMessage())
         : "TLS failed: " + e.getMessage();
   }
 }

@@ -2,8 +2,8 @@ package io.mirrorctl.nbd.client;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.ProtocolViolation;
@@ -24,11 +24,18 @@ import java.util.function.Consumer;
 /**
  * A negotiated NBD connection that carries many concurrent requests.
  *
- * <p>Threading: a request is sent by the thread that submits it. If another thread is already sending, that thread sends the request too. Replies are read by the thread that calls {@link #run}. A single request therefore costs one hand-off between threads, and concurrent requests share system calls. The socket never blocks; the reader thread sends any data that the socket does not accept immediately.
+ * <p>Threading: a request is sent by the thread that submits it. If another thread is already
+ * sending, that thread sends the request too. Replies are read by the thread that calls {@link
+ * #run}. A single request therefore costs one hand-off between threads, and concurrent requests
+ * share system calls. The socket never blocks; the reader thread sends any data that the socket
+ * does not accept immediately.
  *
- * <p>Locks: {@code sendLock} is held while writing to the socket, and is acquired before the lock of {@link ConnectionRequests}. Neither lock is held across a blocking operation.
+ * <p>Locks: {@code sendLock} is held while writing to the socket, and is acquired before the lock
+ * of {@link PendingRequestTracker}. Neither lock is held across a blocking operation.
  *
- * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link #orphans}.
+ * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
+ * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
+ * #orphans}.
  */
 final class ClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
@@ -56,11 +63,12 @@ final class ClientConnection implements ReplyReader.Requests {
   private final ReentrantLock sendLock = new ReentrantLock();
 
   /**
-   * The outgoing request stream. Guarded by {@code sendLock}, except for querying which request is being sent.
+   * The outgoing request stream. Guarded by {@code sendLock}, except for querying which request is
+   * being sent.
    */
-  private final RequestStream stream = new RequestStream();
+  private final RequestBatchWriter stream = new RequestBatchWriter();
 
-  private final ConnectionRequests requests;
+  private final PendingRequestTracker requests;
 
   /** The requests that each pending batch will submit. */
   private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
@@ -82,9 +90,7 @@ final class ClientConnection implements ReplyReader.Requests {
   /** Whether any data has arrived since the last timeout check. */
   private boolean receivedSinceCheck;
 
-  /**
-   * The time of the last timeout check at which new data had arrived.
-   */
+  /** The time of the last timeout check at which new data had arrived. */
   private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */
@@ -99,7 +105,7 @@ final class ClientConnection implements ReplyReader.Requests {
    */
   ClientConnection(
       ClientSocket socket,
-      ServerExport export,
+      NegotiatedExport export,
       ClientSession.Setup setup,
       Consumer<ClientConnection> whenEnded) {
     this.socket = socket;
@@ -111,7 +117,7 @@ final class ClientConnection implements ReplyReader.Requests {
     this.name = setup.uri().toString();
     this.whenEnded = whenEnded;
     this.replies = new ReplyReader(export, this);
-    this.requests = new ConnectionRequests(env.ticker(), socket::wakeup);
+    this.requests = new PendingRequestTracker(env.ticker(), socket::wakeup);
     this.lastReceivedNanos = env.ticker().read();
   }
 
@@ -248,7 +254,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private void sendLocked(int rounds) {
     try {
       if (stream.send(socket, () -> requests.next(stream, unflushed), rounds)
-          != RequestStream.Result.ALL_SENT) {
+          != RequestBatchWriter.Result.ALL_SENT) {
         blocked = true;
         socket.wantWrite(true);
       }
@@ -342,7 +348,7 @@ final class ClientConnection implements ReplyReader.Requests {
       }
       receivedSinceCheck = true;
       boolean drained = into.hasRemaining() && !socket.mayHaveBufferedInput();
-      CompletionBurst.of(() -> take(direct));
+      IoCompletionGroup.of(() -> take(direct));
       if (drained || reason.get() != null) {
         return false;
       }
@@ -417,7 +423,7 @@ final class ClientConnection implements ReplyReader.Requests {
       // Record the remaining time now, because the kernel may close the connection.
       timeLeft = Duration.ofNanos(left);
       if (isGone) {
-        throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not answer");
+        throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not respond");
       }
     }
     if (waiting > requestTimeout.toNanos()) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.client;
 
-import static io.mirrorctl.nbd.client.OptionChannel.printable;
-import static io.mirrorctl.nbd.client.OptionChannel.unsupported;
+import static io.mirrorctl.nbd.client.HandshakeOptionChannel.printable;
+import static io.mirrorctl.nbd.client.HandshakeOptionChannel.unsupported;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.CharMatcher;
@@ -10,14 +10,14 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
-import io.mirrorctl.nbd.ShutdownVotes;
-import io.mirrorctl.nbd.client.OptionChannel.Reply;
+import io.mirrorctl.nbd.ShutdownVoteCodec;
+import io.mirrorctl.nbd.client.HandshakeOptionChannel.Reply;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.EOFException;
 import java.io.IOException;
@@ -33,16 +33,21 @@ import javax.net.ssl.SSLException;
 /**
  * The client side of fixed newstyle negotiation, up to the transmission phase.
  *
- * <p>If the URI requires TLS, the client starts TLS before any other option. The client then requests structured replies, identifies itself (as a cluster node on a shared disk, or as the disk's exclusive user), requests {@code base:allocation}, and selects the export with its block sizes. If the server does not support NBD_OPT_GO, the client falls back to NBD_OPT_EXPORT_NAME. No input from the server can cause unbounded allocation, looping or waiting.
+ * <p>If the URI requires TLS, the client starts TLS before any other option. The client then
+ * requests structured replies, identifies itself (as a cluster node on a shared disk, or as the
+ * disk's exclusive user), requests {@code base:allocation}, and selects the export with its block
+ * sizes. If the server does not support NBD_OPT_GO, the client falls back to NBD_OPT_EXPORT_NAME.
+ * No input from the server can cause unbounded allocation, looping or waiting.
  */
 final class ClientHandshake {
 
   /**
-   * The maximum number of replies to one option. The options that this client sends need far fewer replies.
+   * The maximum number of replies to one option. The options that this client sends need far fewer
+   * replies.
    */
   private static final int MAX_REPLIES = 64;
 
-  private final OptionChannel server;
+  private final HandshakeOptionChannel server;
   private final NbdUri uri;
   private final NbdClientTls tls;
   private Optional<UUID> storage = Optional.empty();
@@ -57,7 +62,7 @@ final class ClientHandshake {
    */
   ClientHandshake(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
       throws IOException {
-    this.server = new OptionChannel(socket, deadline);
+    this.server = new HandshakeOptionChannel(socket, deadline);
     this.uri = uri;
     this.tls = tls;
     server.greet();
@@ -76,27 +81,27 @@ final class ClientHandshake {
    * @throws ProtocolViolation if the server violates the protocol
    * @throws DeviceException if the server refuses, or does not reply before the deadline
    */
-  ServerExport negotiate(DiskClient self, SessionId session, Map<Integer, Long> owed)
+  NegotiatedExport negotiate(DiskClientIdentity self, SessionId session, Map<Integer, Long> owed)
       throws IOException {
     boolean structured = structuredReplies();
     switch (self) {
-      case DiskClient.Unknown _ -> {}
-      case DiskClient.Member(NodeIdentity node) -> {
+      case DiskClientIdentity.Unknown _ -> {}
+      case DiskClientIdentity.Member(NodeIdentity node) -> {
         storage = identify(node);
         known = storage.isPresent();
         if (known && !owed.isEmpty()) {
           fence(node.peers(owed));
         }
       }
-      case DiskClient.Single single -> claim(single);
-      case DiskClient.Attached attached -> attach(attached);
+      case DiskClientIdentity.Single single -> claim(single);
+      case DiskClientIdentity.Attached attached -> attach(attached);
     }
     if (known) {
       // Disk servers of earlier releases do not support this option.
       endsSessions = server.ask(Nbd.OPT_SESSION, session.toBytes()).isAck();
     }
     OptionalInt context = structured ? allocationContext() : OptionalInt.empty();
-    ServerExport export = requestExport(Nbd.OPT_GO, structured, context);
+    NegotiatedExport export = requestExport(Nbd.OPT_GO, structured, context);
     if (server.hasMore()) {
       throw new ProtocolViolation("replies were sent before any request");
     }
@@ -110,7 +115,8 @@ final class ClientHandshake {
    * @return the export, or empty if the client disconnected because the server does not identify
    *     its clients
    */
-  Optional<ServerExport> probe(DiskClient.Single reader, boolean insists) throws IOException {
+  Optional<NegotiatedExport> probe(DiskClientIdentity.Single reader, boolean insists)
+      throws IOException {
     boolean structured = structuredReplies();
     claim(reader);
     if (!known && !insists) {
@@ -121,7 +127,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Requests the report about the server's host. Returns an empty string for servers of earlier releases, which send no report.
+   * Requests the report about the server's host. Returns an empty string for servers of earlier
+   * releases, which send no report.
    */
   String hostReport() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -137,7 +144,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether the export would survive a restart, and disconnects. Returns the reason if the export would not survive.
+   * Asks the server whether the export would survive a restart, and disconnects. Returns the reason
+   * if the export would not survive.
    */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -161,8 +169,8 @@ final class ClientHandshake {
   }
 
   /** Queries the current properties of the export, and disconnects. */
-  ServerExport describe() throws IOException {
-    ServerExport export = requestExport(Nbd.OPT_INFO, false, OptionalInt.empty());
+  NegotiatedExport describe() throws IOException {
+    NegotiatedExport export = requestExport(Nbd.OPT_INFO, false, OptionalInt.empty());
     server.abort();
     return export;
   }
@@ -208,13 +216,13 @@ final class ClientHandshake {
    * Identifies a client that wants exclusive access to the disk. Only disk servers support this
    * option.
    */
-  private void claim(DiskClient.Single self) throws IOException {
+  private void claim(DiskClientIdentity.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;
     known = server.ask(Nbd.OPT_CLAIM, client(self.id(), writes, self.name())).isAck();
   }
 
   /** Identifies a client that wants to attach the array exclusively. */
-  private void attach(DiskClient.Attached self) throws IOException {
+  private void attach(DiskClientIdentity.Attached self) throws IOException {
     Reply reply =
         server.ask(Nbd.OPT_ATTACH, client(self.id(), self.returns() ? 2 : 1, self.name()));
     if (!reply.isAck()) {
@@ -231,7 +239,7 @@ final class ClientHandshake {
    */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
     server.extendTo(deadline);
-    Reply reply = server.ask(Nbd.OPT_POLL_SHUTDOWN, ShutdownVotes.encode(vote));
+    Reply reply = server.ask(Nbd.OPT_POLL_SHUTDOWN, ShutdownVoteCodec.encode(vote));
     if (reply.type() != Nbd.REP_ERR_SHUTDOWN && !reply.isAck()) {
       throw unsupported("the server does not announce shutdowns");
     }
@@ -303,7 +311,7 @@ final class ClientHandshake {
       // The server verifies a client certificate only after the client considers the TLS handshake
       // complete.
       throw new IOException(
-          "the server hung up after the start of TLS; it may "
+          "the server closed the connection after the start of TLS; it may "
               + (tls.certificate().isPresent()
                   ? "not accept this client's certificate; present one signed by an"
                       + " authority that the server trusts"
@@ -348,7 +356,7 @@ final class ClientHandshake {
    *
    * @param option {@code OPT_GO}, or {@code OPT_INFO} to query only its properties
    */
-  private ServerExport requestExport(int option, boolean structured, OptionalInt context)
+  private NegotiatedExport requestExport(int option, boolean structured, OptionalInt context)
       throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     ByteBuffer request = ByteBuffer.allocate(4 + export.length + 2 + 2 + 2);
@@ -359,13 +367,17 @@ final class ClientHandshake {
         .putShort((short) Nbd.INFO_DESCRIPTION);
     server.sendOption(option, request.array());
     Optional<ByteBuffer> sizeAndFlags = Optional.empty();
-    BlockSizes sizes = ServerExport.DEFAULT_SIZES;
+    BlockSizes sizes = NegotiatedExport.DEFAULT_SIZES;
     String description = "";
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
       Reply reply = server.reply(option);
       if (reply.type() == Nbd.REP_ERR_UNSUP && option == Nbd.OPT_GO && sizeAndFlags.isEmpty()) {
         return export(
-            server.exportName(uri.export()), ServerExport.DEFAULT_SIZES, structured, context, "");
+            server.exportName(uri.export()),
+            NegotiatedExport.DEFAULT_SIZES,
+            structured,
+            context,
+            "");
       }
       if (reply.isError()) {
         throw refused(reply);
@@ -392,7 +404,7 @@ final class ClientHandshake {
       if (type == Nbd.INFO_EXPORT) {
         sizeAndFlags = Optional.of(info);
       } else if (type == Nbd.INFO_BLOCK_SIZE) {
-        sizes = ServerExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
+        sizes = NegotiatedExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
       } else if (type == Nbd.INFO_DESCRIPTION) {
         description = UTF_8.decode(info).toString();
       }
@@ -400,7 +412,7 @@ final class ClientHandshake {
     throw tooManyReplies();
   }
 
-  private ServerExport export(
+  private NegotiatedExport export(
       ByteBuffer sizeAndFlags,
       BlockSizes sizes,
       boolean structured,
@@ -409,7 +421,7 @@ final class ClientHandshake {
     long size = sizeAndFlags.getLong();
     int flags = sizeAndFlags.getShort() & 0xffff;
     int known = (flags & Nbd.FLAG_HAS_FLAGS) == 0 ? 0 : flags;
-    return new ServerExport(
+    return new NegotiatedExport(
         size, known, sizes, structured, context, description, storage, endsSessions);
   }
 

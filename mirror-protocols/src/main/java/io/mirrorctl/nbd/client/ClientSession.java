@@ -5,9 +5,9 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.PendingFences;
-import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
@@ -26,7 +26,9 @@ import java.util.function.Supplier;
 /**
  * A group of connections to one server that are opened and closed together.
  *
- * <p>The connections end together because the loss of one connection may mean that the server has restarted. After a restart, replies that still arrive on the other connections do not show which data the server has kept.
+ * <p>The connections end together because the loss of one connection may mean that the server has
+ * restarted. After a restart, replies that still arrive on the other connections do not show which
+ * data the server has kept.
  *
  * <p>Threading: thread-safe.
  */
@@ -34,7 +36,7 @@ final class ClientSession {
   /** The timeout for opening each connection after the first. */
   private static final Duration EXTRA_CONNECTION_TIMEOUT = Duration.ofSeconds(2);
 
-  private final ServerExport export;
+  private final NegotiatedExport export;
   private final Map<Integer, Long> refused;
   private final Optional<SessionId> id;
   private final List<ClientConnection> connections = new ArrayList<>();
@@ -45,12 +47,11 @@ final class ClientSession {
   @GuardedBy("this")
   private IOException reason;
 
-  /**
-   * Whether the session is still verifying that its connections lead to the expected disk.
-   */
+  /** Whether the session is still verifying that its connections lead to the expected disk. */
   private volatile boolean verifying;
 
-  private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
+  private ClientSession(
+      NegotiatedExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
     this.export = export;
     this.refused = refused;
     this.id = id;
@@ -65,13 +66,13 @@ final class ClientSession {
   record Setup(
       NbdUri uri,
       NbdClientConfig config,
-      DiskClient self,
+      DiskClientIdentity self,
       UnflushedWrites unflushed,
       PendingFences owed,
       Supplier<SessionId> sessions,
       Env env) {
 
-    static Setup of(NbdUri uri, NbdClientConfig config, DiskClient self, Env env) {
+    static Setup of(NbdUri uri, NbdClientConfig config, DiskClientIdentity self, Env env) {
       return new Setup(
           uri,
           config,
@@ -83,12 +84,12 @@ final class ClientSession {
     }
 
     static Setup of(NbdUri uri, NbdClientConfig config, Env env) {
-      DiskClient self =
+      DiskClientIdentity self =
           config.node().isPresent()
-              ? new DiskClient.Member(config.node().get())
+              ? new DiskClientIdentity.Member(config.node().get())
               : config.user().isEmpty()
-                  ? new DiskClient.Unknown()
-                  : new DiskClient.Single(
+                  ? new DiskClientIdentity.Unknown()
+                  : new DiskClientIdentity.Single(
                       env.randomUuid(), !config.readOnly(), false, config.user());
       return of(uri, config, self, env);
     }
@@ -114,7 +115,7 @@ final class ClientSession {
    *     opened for the first time
    * @throws IncompatibleException if the export has changed incompatibly
    */
-  static ClientSession open(Setup setup, Optional<ServerExport> before, Deadline deadline)
+  static ClientSession open(Setup setup, Optional<NegotiatedExport> before, Deadline deadline)
       throws IOException {
     NbdClientConfig config = setup.config();
     ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
@@ -123,8 +124,8 @@ final class ClientSession {
     try {
       Map<Integer, Long> owed = setup.owed().pending();
       SessionId id = setup.sessions().get();
-      DiskClient self = before.isPresent() ? setup.self().returning() : setup.self();
-      ServerExport export = setup.greet(socket, deadline).negotiate(self, id, owed);
+      DiskClientIdentity self = before.isPresent() ? setup.self().returning() : setup.self();
+      NegotiatedExport export = setup.greet(socket, deadline).negotiate(self, id, owed);
       export.checkUsable(config.readOnly());
       Optional<String> whyNot = before.flatMap(b -> b.incompatibilityWith(export));
       if (whyNot.isPresent()) {
@@ -160,12 +161,12 @@ final class ClientSession {
     boolean opened = false;
     try {
       var reader =
-          new DiskClient.Single(
+          new DiskClientIdentity.Single(
               setup.env().randomUuid(),
               false,
               false,
               "a client that is probing the disk's identity");
-      Optional<ServerExport> export = setup.greet(socket, deadline).probe(reader, insists);
+      Optional<NegotiatedExport> export = setup.greet(socket, deadline).probe(reader, insists);
       if (export.isEmpty()) {
         return Optional.empty();
       }
@@ -191,7 +192,7 @@ final class ClientSession {
 
   private static void addConnections(
       Setup setup,
-      ServerExport export,
+      NegotiatedExport export,
       SessionId id,
       Map<Integer, Long> owed,
       Deadline deadline,
@@ -213,7 +214,7 @@ final class ClientSession {
                 "{0}: continuing with {1} connections, because opening another failed: {2}",
                 setup.uri(),
                 sockets.size(),
-                Outage.describe(e));
+                ServerOutageState.describe(e));
       }
       if (same) {
         sockets.add(socket);
@@ -248,18 +249,20 @@ final class ClientSession {
       connections.forEach(c -> c.abort(why));
     }
     if (verifying) { // No other code collects the unanswered requests during verification.
-      var failure = new Failure(DeviceException.kindOf(why), Outage.describe(why), why);
+      var failure = new Failure(DeviceException.kindOf(why), ServerOutageState.describe(why), why);
       connection.orphans().forEach(request -> request.fail(failure));
     }
     notifyAll();
   }
 
   /**
-   * Verifies that each connection leads to the expected disk. Must be called before any other request is sent.
+   * Verifies that each connection leads to the expected disk. Must be called before any other
+   * request is sent.
+   *
    * @param deadline the time by which the server must have replied
    * @throws IOException if the disk is not admitted or cannot be queried
    */
-  void check(VolatileDevice.Admission admission, Setup setup, Deadline deadline)
+  void check(VolatileCacheDevice.Admission admission, Setup setup, Deadline deadline)
       throws IOException {
     verifying = true;
     long usual = setup.config().requestTimeout().toMillis();
@@ -289,7 +292,7 @@ final class ClientSession {
   }
 
   /** Returns the negotiated properties of the export. */
-  ServerExport export() {
+  NegotiatedExport export() {
     return export;
   }
 

@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket.Keepalive;
-import io.mirrorctl.net.Retransmissions;
+import io.mirrorctl.net.TcpRetransmissionCounter;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -38,9 +38,11 @@ import tlschannel.TlsChannel;
 /**
  * A plain or TLS connection to a server. The connection is always in non-blocking mode.
  *
- * <p>An interrupt closes a channel only when a thread uses the channel in blocking mode. Any thread may therefore write to this socket, even a thread that is being interrupted.
+ * <p>An interrupt closes a channel only when a thread uses the channel in blocking mode. Any thread
+ * may therefore write to this socket, even a thread that is being interrupted.
  *
- * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call {@link #wakeup}, {@link #wantWrite} and {@link #close}.
+ * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call
+ * {@link #wakeup}, {@link #wantWrite} and {@link #close}.
  */
 final class ClientSocket implements Closeable {
   /**
@@ -86,7 +88,7 @@ final class ClientSocket implements Closeable {
         try {
           address = UnixDomainSocketAddress.of(path);
         } catch (IllegalArgumentException e) {
-          throw new IOException("not the path of a Unix socket: " + e.getMessage(), e);
+          throw new IOException("this is not a valid Unix socket path: " + e.getMessage(), e);
         }
         yield connect(SocketChannel.open(StandardProtocolFamily.UNIX), address, deadline);
       }
@@ -396,7 +398,7 @@ final class ClientSocket implements Closeable {
    * server.
    */
   int retransmissions() {
-    return Retransmissions.of(channel);
+    return TcpRetransmissionCounter.of(channel);
   }
 
   // ---- closing -----------------------------------------------------------------------------

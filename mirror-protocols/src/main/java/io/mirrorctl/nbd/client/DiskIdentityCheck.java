@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.VolatileDevice.Admission;
+import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
 import java.io.IOException;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
@@ -23,20 +23,25 @@ final class DiskIdentityCheck {
    *
    * @param export the export's properties at the time the device was opened
    */
-  DiskIdentityCheck(ClientSession.Setup setup, ServerExport export) {
+  DiskIdentityCheck(ClientSession.Setup setup, NegotiatedExport export) {
     this.setup = setup;
     this.serverKnowsNodes = export.storage().isPresent();
   }
 
   /**
-   * Sets the check that the disk must pass; see {@link io.mirrorctl.core.block.VolatileDevice#setAdmission}.
+   * Sets the check that the disk must pass; see {@link
+   * io.mirrorctl.core.block.VolatileCacheDevice#setAdmission}.
    */
   void admitBy(Admission next) {
     admission = next;
   }
 
   /**
-   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node would leave state on a disk server, and that state could lock out the disk's rightful users. If the server keeps no state about its clients, this method does nothing, and {@link #check} verifies the disk later.
+   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node
+   * would leave state on a disk server, and that state could lock out the disk's rightful users. If
+   * the server keeps no state about its clients, this method does nothing, and {@link #check}
+   * verifies the disk later.
+   *
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */
   void probe(Deadline deadline) throws IOException {

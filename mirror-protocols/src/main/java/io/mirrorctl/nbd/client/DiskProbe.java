@@ -19,10 +19,10 @@ import java.util.Set;
  */
 final class DiskProbe implements BlockDevice {
   private final String name;
-  private final ServerExport export;
+  private final NegotiatedExport export;
   private final ClientConnection connection;
 
-  DiskProbe(String name, ServerExport export, ClientConnection connection) {
+  DiskProbe(String name, NegotiatedExport export, ClientConnection connection) {
     this.name = name;
     this.export = export;
     this.connection = connection;

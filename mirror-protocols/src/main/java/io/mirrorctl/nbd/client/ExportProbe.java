@@ -27,6 +27,6 @@ public final class ExportProbe {
   /** Adds the address of the export to the reason why a connection attempt failed. */
   static DeviceException connectFailure(NbdUri uri, IOException cause) {
     IoFailure kind = cause instanceof DeviceException known ? known.failure() : IoFailure.GONE;
-    return new DeviceException(kind, uri + ": " + Outage.describe(cause), cause);
+    return new DeviceException(kind, uri + ": " + ServerOutageState.describe(cause), cause);
   }
 }

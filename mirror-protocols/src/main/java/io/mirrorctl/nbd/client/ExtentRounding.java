@@ -15,7 +15,8 @@ final class ExtentRounding {
   private final List<Extent> rounded = new ArrayList<>();
 
   /**
-   * The number of bytes collected so far for the current partial block. {@code pendingHole} and {@code pendingZero} are true only if they apply to all of these bytes.
+   * The number of bytes collected so far for the current partial block. {@code pendingHole} and
+   * {@code pendingZero} are true only if they apply to all of these bytes.
    */
   private int pending;
 

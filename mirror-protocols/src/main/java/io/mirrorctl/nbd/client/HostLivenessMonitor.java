@@ -3,7 +3,9 @@ package io.mirrorctl.nbd.client;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that detects whether a server's host is still alive while a reply is outstanding. The monitor relies only on TCP acknowledgements between the two kernels, so the server process may be slow or stalled for any length of time.
+ * A monitor that detects whether a server's host is still alive while a reply is outstanding. The
+ * monitor relies only on TCP acknowledgements between the two kernels, so the server process may be
+ * slow or stalled for any length of time.
  *
  * <p>Threading: confined to the thread that reads from the server.
  */
@@ -12,7 +14,9 @@ final class HostLivenessMonitor {
   private static final long PROBE_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The number of retransmissions after which the host counts as dead. The kernel first retransmits after at least 0.2 s and doubles the interval each time, so reaching this number takes about 1.5 seconds.
+   * The number of retransmissions after which the host counts as dead. The kernel first retransmits
+   * after at least 0.2 s and doubles the interval each time, so reaching this number takes about
+   * 1.5 seconds.
    */
   private static final int MAX_RETRANSMISSIONS = 3;
 

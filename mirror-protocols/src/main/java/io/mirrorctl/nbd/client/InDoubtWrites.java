@@ -11,7 +11,8 @@ import java.util.concurrent.TimeUnit;
  */
 final class InDoubtWrites {
   /**
-   * How long a server must be responsive again before requests sent over a broken connection count as executed or dropped. A stalled server reads such requests as soon as it resumes.
+   * How long a server must be responsive again before requests sent over a broken connection count
+   * as executed or dropped. A stalled server reads such requests as soon as it resumes.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -42,7 +43,9 @@ final class InDoubtWrites {
 
   /**
    * Returns whether the server may still execute writes from a broken connection.
-   * @param closed whether the device is closed. For a closed device, the caller has its own connection to the server, so the server counts as responsive from now on
+   *
+   * @param closed whether the device is closed. For a closed device, the caller has its own
+   *     connection to the server, so the server counts as responsive from now on
    */
   boolean exists(boolean closed) {
     if (exists && closed && responsiveSince.isEmpty()) {

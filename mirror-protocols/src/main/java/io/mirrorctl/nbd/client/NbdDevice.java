@@ -9,16 +9,16 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FencingDevice;
 import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
-import io.mirrorctl.core.block.VolatileDevice;
-import io.mirrorctl.core.block.VolatileDevice.Admission;
+import io.mirrorctl.core.block.VolatileCacheDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.DiskClient;
-import io.mirrorctl.nbd.HostReport;
+import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.HostHealthSource;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
@@ -55,7 +55,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Discards and writes of zeroes may have any length. Long requests are split into parts, and an
  * error may leave only some of the parts done.
  */
-public final class NbdDevice implements HostReport, VolatileDevice, FencingDevice {
+public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, FencingDevice {
   /**
    * The maximum length of a block status request. The reply may cover only part of the range in any
    * case.
@@ -73,13 +73,13 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
 
   private final String name;
   private final ServerPathCheck pathCheck;
-  private final ServerLink link;
-  private final ServerExport export;
+  private final ReconnectingServerLink link;
+  private final NegotiatedExport export;
   private final ClientSession.Setup setup;
   private final AtomicReference<@Nullable ShutdownPoller> poller = new AtomicReference<>();
 
   /** Present if this client is a node and its server identifies nodes. */
-  private final Optional<DiskServerCalls> calls;
+  private final Optional<DiskServerAdminClient> calls;
 
   /**
    * The features as currently known. A feature is withdrawn if the server turns out to implement it
@@ -87,7 +87,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
    */
   private volatile Set<DeviceFeature> features;
 
-  private NbdDevice(ClientSession.Setup setup, ServerLink link) {
+  private NbdDevice(ClientSession.Setup setup, ReconnectingServerLink link) {
     this.name = setup.uri().toString();
     this.pathCheck = new ServerPathCheck(setup, link);
     this.link = link;
@@ -99,7 +99,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
             .config()
             .node()
             .filter(_ -> supportsFencing())
-            .map(self -> new DiskServerCalls(link, setup, self));
+            .map(self -> new DiskServerAdminClient(link, setup, self));
   }
 
   /**
@@ -116,15 +116,22 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Attaches an array of a node, excluding all other clients that connect with this method. The node admits the client only after all requests from the client's earlier connections have finished on every node of the cluster. The node refuses the client if another client has been admitted in the meantime.
+   * Attaches an array of a node, excluding all other clients that connect with this method. The
+   * node admits the client only after all requests from the client's earlier connections have
+   * finished on every node of the cluster. The node refuses the client if another client has been
+   * admitted in the meantime.
+   *
    * @param client the client's identity, which is the same on all of its connections
-   * @param returns whether the client has written data through earlier connections and relies on that data
-   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind {@link IoFailure#BUSY} if another client has attached the array, or {@link IoFailure#NOT_SUPPORTED} if the node's release does not guarantee exclusive attachment
+   * @param returns whether the client has written data through earlier connections and relies on
+   *     that data
+   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
+   *     {@link IoFailure#BUSY} if another client has attached the array, or {@link
+   *     IoFailure#NOT_SUPPORTED} if the node's release does not guarantee exclusive attachment
    */
   public static NbdDevice attach(
       NbdUri uri, NbdClientConfig config, AttachLock.Client client, boolean returns, Env env)
       throws IOException {
-    var self = new DiskClient.Attached(client.id(), returns, client.name());
+    var self = new DiskClientIdentity.Attached(client.id(), returns, client.name());
     return connect(ClientSession.Setup.of(uri, config, self, env));
   }
 
@@ -134,13 +141,13 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
       throw new InterruptedIOException(uri + ": interrupted before connecting");
     }
     try {
-      return new NbdDevice(setup, ServerLink.open(setup));
+      return new NbdDevice(setup, ReconnectingServerLink.open(setup));
     } catch (InterruptedIOException e) {
       throw e;
     } catch (DeviceException e) {
-      throw new DeviceException(e.failure(), uri + ": " + Outage.describe(e), e);
+      throw new DeviceException(e.failure(), uri + ": " + ServerOutageState.describe(e), e);
     } catch (IOException e) {
-      throw new DeviceException(IoFailure.GONE, uri + ": " + Outage.describe(e), e);
+      throw new DeviceException(IoFailure.GONE, uri + ": " + ServerOutageState.describe(e), e);
     }
   }
 
@@ -215,7 +222,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   @Override
-  public Optional<RemoteSessions> sessions() {
+  public Optional<LostSessionRecovery> sessions() {
     return calls.map(sessions -> sessions);
   }
 
@@ -296,7 +303,8 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Starts an asynchronous transfer if there is a connection. If the transfer is not started, the caller falls back to a blocking request, which waits for a connection.
+   * Starts an asynchronous transfer if there is a connection. If the transfer is not started, the
+   * caller falls back to a blocking request, which waits for a connection.
    */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
@@ -342,7 +350,9 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Zeroes a range in a way that may deallocate storage. If the server reports that it cannot zero the range quickly, this method falls back to slow zeroing, and the device stops advertising discard support.
+   * Zeroes a range in a way that may deallocate storage. If the server reports that it cannot zero
+   * the range quickly, this method falls back to slow zeroing, and the device stops advertising
+   * discard support.
    */
   private void discardToZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
@@ -32,7 +32,8 @@ public final class NbdPipeline implements Closeable {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The size of a socket read after a large payload. The next payload is probably large too, and a short read lets most of it bypass the receive buffer.
+   * The size of a socket read after a large payload. The next payload is probably large too, and a
+   * short read lets most of it bypass the receive buffer.
    */
   private static final int SHORT_READ_BYTES = 8 << 10;
 
@@ -47,19 +48,19 @@ public final class NbdPipeline implements Closeable {
   private record Pending(NbdRequest request, Completion completion, long startNanos) {}
 
   private final ClientSocket socket;
-  private final ServerExport export;
+  private final NegotiatedExport export;
   private final Env env;
   private final HostLivenessMonitor host;
   private final ReplyReader replies;
-  private final RequestStream stream = new RequestStream();
+  private final RequestBatchWriter stream = new RequestBatchWriter();
   private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
-  private final Queue<RequestStream.Outgoing> unsent = new ArrayDeque<>();
+  private final Queue<RequestBatchWriter.Outgoing> unsent = new ArrayDeque<>();
   private final LinkedHashMap<Long, Pending> pending = new LinkedHashMap<>();
   private long lastCookie;
   private long heardNanos;
   private boolean largePayloads;
 
-  private NbdPipeline(ClientSocket socket, ServerExport export, Env env) {
+  private NbdPipeline(ClientSocket socket, NegotiatedExport export, Env env) {
     this.socket = socket;
     this.export = export;
     this.env = env;
@@ -74,11 +75,11 @@ public final class NbdPipeline implements Closeable {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
     // The monotonic clock orders the sessions of all processes that act for this client.
     var session = new SessionId(client.id(), env.ticker().read());
-    var self = new DiskClient.Attached(client.id(), true, client.name());
+    var self = new DiskClientIdentity.Attached(client.id(), true, client.name());
     ClientSocket socket = null;
     try {
       socket = ClientSocket.connect(uri.address(), deadline);
-      ServerExport export =
+      NegotiatedExport export =
           new ClientHandshake(socket, uri, config.tls(), deadline)
               .negotiate(self, session, Map.of());
       export.checkUsable(false);
@@ -127,17 +128,17 @@ public final class NbdPipeline implements Closeable {
 
   private void queue(NbdRequest request, Completion completion) {
     pending.put(++lastCookie, new Pending(request, completion, env.ticker().read()));
-    unsent.add(new RequestStream.Outgoing(request, lastCookie));
+    unsent.add(new RequestBatchWriter.Outgoing(request, lastCookie));
   }
 
   /** Sends the queued requests as one batch. Returns false if the socket has become full. */
   public boolean send() throws IOException {
     return stream.send(socket, this::nextUnsent, Integer.MAX_VALUE)
-        == RequestStream.Result.ALL_SENT;
+        == RequestBatchWriter.Result.ALL_SENT;
   }
 
-  private RequestStream.@Nullable Outgoing nextUnsent() {
-    RequestStream.Outgoing next = unsent.poll();
+  private RequestBatchWriter.@Nullable Outgoing nextUnsent() {
+    RequestBatchWriter.Outgoing next = unsent.poll();
     if (next != null) {
       stream.announce(next.request());
       next.request().aboutToBeSent(0);

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LeasedChange;
+import io.mirrorctl.core.block.LeaseCheckedWrite;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.net.ProtocolViolation;
@@ -17,9 +17,13 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A single NBD request, from its creation to its completion. The request may be resent over several connections.
+ * A single NBD request, from its creation to its completion. The request may be resent over several
+ * connections.
  *
- * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link Transfer} that is notified of its completion. Until completion, the request belongs to the connection to which it was submitted, or to the {@link ServerLink} while there is no connection. The caller's buffer is used directly, and is never accessed after completion.
+ * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link
+ * Transfer} that is notified of its completion. Until completion, the request belongs to the
+ * connection to which it was submitted, or to the {@link ReconnectingServerLink} while there is no
+ * connection. The caller's buffer is used directly, and is never accessed after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */
@@ -47,7 +51,8 @@ final class NbdRequest {
   private final boolean flushAfter;
 
   /**
-   * The thread that waits for this request to complete. Unused if a {@link Transfer} is notified instead.
+   * The thread that waits for this request to complete. Unused if a {@link Transfer} is notified
+   * instead.
    */
   private final Thread caller = Thread.currentThread();
 
@@ -55,7 +60,7 @@ final class NbdRequest {
    * The lease check that runs before the request is sent, if the caller waits for the request and
    * is bound by a lease.
    */
-  private final Optional<LeasedChange> change = LeasedChange.current();
+  private final Optional<LeaseCheckedWrite> change = LeaseCheckedWrite.current();
 
   /** The transfer to notify of completion, or null if the caller waits. */
   private final Transfer transfer;
@@ -66,7 +71,7 @@ final class NbdRequest {
   // State of the attempt on the current connection.
   private boolean flushing;
   private long flushMark;
-  private ReadCoverage coverage;
+  private ReadReplyChunkTracker coverage;
   private List<Extent> extents;
   private boolean extentsTruncated;
   private Failure refusal;
@@ -106,7 +111,7 @@ final class NbdRequest {
 
   /** Creates the request for a transfer, which is notified of its completion. */
   static NbdRequest of(
-      Transfer transfer, long offset, ByteBuffer buffer, ServerExport export, String device) {
+      Transfer transfer, long offset, ByteBuffer buffer, NegotiatedExport export, String device) {
     boolean fua = transfer.isDurable() && export.has(Nbd.FLAG_SEND_FUA);
     return new NbdRequest(
         transfer.isWrite() ? Nbd.CMD_WRITE : Nbd.CMD_READ,
@@ -123,11 +128,11 @@ final class NbdRequest {
     return new NbdRequest(Nbd.CMD_READ, 0, offset, into.remaining(), into.slice(), false);
   }
 
-  static NbdRequest write(long offset, ByteBuffer from, boolean durable, ServerExport export) {
+  static NbdRequest write(long offset, ByteBuffer from, boolean durable, NegotiatedExport export) {
     return change(Nbd.CMD_WRITE, 0, offset, from.remaining(), from.slice(), durable, export);
   }
 
-  static NbdRequest trim(long offset, int length, boolean durable, ServerExport export) {
+  static NbdRequest trim(long offset, int length, boolean durable, NegotiatedExport export) {
     return change(Nbd.CMD_TRIM, 0, offset, length, null, durable, export);
   }
 
@@ -137,7 +142,7 @@ final class NbdRequest {
    * @param flags any combination of NO_HOLE and FAST_ZERO
    */
   static NbdRequest writeZeroes(
-      long offset, int length, int flags, boolean durable, ServerExport export) {
+      long offset, int length, int flags, boolean durable, NegotiatedExport export) {
     return change(Nbd.CMD_WRITE_ZEROES, flags, offset, length, null, durable, export);
   }
 
@@ -148,7 +153,7 @@ final class NbdRequest {
       int length,
       ByteBuffer data,
       boolean durable,
-      ServerExport export) {
+      NegotiatedExport export) {
     boolean fua = durable && export.has(Nbd.FLAG_SEND_FUA);
     int allFlags = flags | (fua ? Nbd.CMD_FLAG_FUA : 0);
     return new NbdRequest(command, allFlags, offset, length, data, durable && !fua);
@@ -228,10 +233,10 @@ final class NbdRequest {
     return data.slice(start, size);
   }
 
-  /** Records a chunk of a read reply; see {@link ReadCoverage#add}. */
+  /** Records a chunk of a read reply; see {@link ReadReplyChunkTracker#add}. */
   void cover(long absoluteOffset, long size) throws ProtocolViolation {
     if (coverage == null) {
-      coverage = new ReadCoverage(length);
+      coverage = new ReadReplyChunkTracker(length);
     }
     coverage.add(absoluteOffset - offset, size);
   }
@@ -352,7 +357,8 @@ final class NbdRequest {
   // ---- completion --------------------------------------------------------------------------
 
   /**
-   * Completes a request that will never be sent, because its permission to start expired while it was queued.
+   * Completes a request that will never be sent, because its permission to start expired while it
+   * was queued.
    */
   void withdrawn() {
     if (transfer != null) {

@@ -14,9 +14,7 @@ import java.util.random.RandomGenerator;
 final class ReconnectDelay {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(20), Duration.ofSeconds(2));
 
-  /**
-   * The time that a connection must last so that its end does not count as a failure.
-   */
+  /** The time that a connection must last so that its end does not count as a failure. */
   private static final Duration STABLE_CONNECTION_TIME = Duration.ofSeconds(1);
 
   private final RandomGenerator random;

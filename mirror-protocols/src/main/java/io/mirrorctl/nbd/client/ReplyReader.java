@@ -55,7 +55,7 @@ final class ReplyReader {
     EXTENTS
   }
 
-  private final ServerExport export;
+  private final NegotiatedExport export;
   private final Requests requests;
 
   private Expecting expecting = Expecting.HEADER;
@@ -68,7 +68,7 @@ final class ReplyReader {
   private int extentsLeft;
   private long extentsEnd;
 
-  ReplyReader(ServerExport export, Requests requests) {
+  ReplyReader(NegotiatedExport export, Requests requests) {
     this.export = export;
     this.requests = requests;
   }
@@ -87,7 +87,9 @@ final class ReplyReader {
   }
 
   /**
-   * Returns the buffer into which the socket can read directly, if a large amount of read data comes next. Returns null if the next bytes must go through {@link #consume}. Call {@link #filled} after filling the buffer partly or completely.
+   * Returns the buffer into which the socket can read directly, if a large amount of read data
+   * comes next. Returns null if the next bytes must go through {@link #consume}. Call {@link
+   * #filled} after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {
     boolean worthIt = expecting == Expecting.DATA && sink.isDirect() && sink.remaining() >= 4096;
@@ -262,7 +264,8 @@ final class ReplyReader {
       mustBe(offset >= request.offset && offset < end);
       place = " at byte " + offset;
     }
-    String said = textLength == 0 ? "" : ": " + OptionChannel.printable(new String(text, UTF_8));
+    String said =
+        textLength == 0 ? "" : ": " + HandshakeOptionChannel.printable(new String(text, UTF_8));
     refuse(error, place + said);
     chunkEnds();
     return true;

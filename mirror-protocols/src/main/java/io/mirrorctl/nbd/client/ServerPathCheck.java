@@ -7,7 +7,9 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A check that asks a disk server whether the server would find its disk again after a restart. NBD allows options only during the handshake, so each query needs its own connection. The result is cached for a few seconds.
+ * A check that asks a disk server whether the server would find its disk again after a restart. NBD
+ * allows options only during the handshake, so each query needs its own connection. The result is
+ * cached for a few seconds.
  *
  * <p>Threading: thread-safe.
  */
@@ -15,24 +17,26 @@ final class ServerPathCheck {
   private static final Duration MAX_AGE = Duration.ofSeconds(5);
 
   private final ClientSession.Setup setup;
-  private final ServerLink link;
+  private final ReconnectingServerLink link;
   private Optional<String> fault = Optional.empty();
   private volatile String hostReport = "";
   private Deadline expiry;
 
   /**
-   * The link's reconnect count when the server last rejected the path check as unsupported. Upgrading the server causes a reconnect, after which the check is tried again.
+   * The link's reconnect count when the server last rejected the path check as unsupported.
+   * Upgrading the server causes a reconnect, after which the check is tried again.
    */
   private long unsupportedAt = -1;
 
-  ServerPathCheck(ClientSession.Setup setup, ServerLink link) {
+  ServerPathCheck(ClientSession.Setup setup, ReconnectingServerLink link) {
     this.setup = setup;
     this.link = link;
     this.expiry = setup.in(Duration.ZERO);
   }
 
   /**
-   * Returns the last known problem with the server's path to its disk, if any. NBD servers that are not mirrorctl disk servers are never queried.
+   * Returns the last known problem with the server's path to its disk, if any. NBD servers that are
+   * not mirrorctl disk servers are never queried.
    */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();
@@ -62,9 +66,7 @@ final class ServerPathCheck {
     return fault.map(text -> "on its disk server, " + text);
   }
 
-  /**
-   * Returns the report about its host that the disk server sent during the last check.
-   */
+  /** Returns the report about its host that the disk server sent during the last check. */
   String hostReport() {
     return hostReport;
   }

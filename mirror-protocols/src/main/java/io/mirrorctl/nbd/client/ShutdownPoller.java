@@ -23,17 +23,19 @@ final class ShutdownPoller {
   private static final long VOTE_MILLIS = 50;
 
   private final ClientSession.Setup setup;
-  private final ServerLink link;
+  private final ReconnectingServerLink link;
   private final ShutdownListener listener;
   private final CountDownLatch closed = new CountDownLatch(1);
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The link's reconnect count when the server last rejected shutdown polling as unsupported. Upgrading the server causes a reconnect, after which polling is tried again.
+   * The link's reconnect count when the server last rejected shutdown polling as unsupported.
+   * Upgrading the server causes a reconnect, after which polling is tried again.
    */
   private long unsupportedAt = -1;
 
-  ShutdownPoller(ClientSession.Setup setup, ServerLink link, ShutdownListener listener) {
+  ShutdownPoller(
+      ClientSession.Setup setup, ReconnectingServerLink link, ShutdownListener listener) {
     this.setup = setup;
     this.link = link;
     this.listener = listener;
@@ -68,7 +70,11 @@ final class ShutdownPoller {
       if (DeviceException.kindOf(e) == IoFailure.NOT_SUPPORTED) {
         unsupportedAt = reconnects;
       }
-      LOG.log(Level.DEBUG, "{0}: cannot poll for a shutdown: {1}", setup.uri(), Outage.describe(e));
+      LOG.log(
+          Level.DEBUG,
+          "{0}: cannot poll for a shutdown: {1}",
+          setup.uri(),
+          ServerOutageState.describe(e));
     } catch (RuntimeException | OutOfMemoryError e) {
       LOG.log(
           Level.WARNING, setup.uri() + ": polling for a shutdown failed and will be retried", e);

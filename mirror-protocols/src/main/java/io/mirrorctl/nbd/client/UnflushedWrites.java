@@ -24,7 +24,8 @@ final class UnflushedWrites {
   }
 
   /**
-   * Returns the number of writes acknowledged so far. Call this method before sending a flush, and pass the result to {@link #flushed} when the flush has succeeded.
+   * Returns the number of writes acknowledged so far. Call this method before sending a flush, and
+   * pass the result to {@link #flushed} when the flush has succeeded.
    */
   long beforeFlush() {
     return answered.get();

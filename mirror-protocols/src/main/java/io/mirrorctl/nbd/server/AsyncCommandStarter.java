@@ -11,13 +11,15 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A helper that starts reads and writes on the device asynchronously, so that no thread has to wait for each request. A single {@link Batch#submit} can start many requests.
+ * A helper that starts reads and writes on the device asynchronously, so that no thread has to wait
+ * for each request. A single {@link Batch#submit} can start many requests.
  *
  * <p>Threading: thread-safe.
  */
 final class AsyncCommandStarter {
   /**
-   * The maximum length of an asynchronous request, in bytes. Longer requests are rare, and running them on a thread adds little overhead.
+   * The maximum length of an asynchronous request, in bytes. Longer requests are rare, and running
+   * them on a thread adds little overhead.
    */
   private static final int MAX_LENGTH = 128 << 10;
 
@@ -30,9 +32,12 @@ final class AsyncCommandStarter {
 
   /**
    * Creates a starter for a device.
+   *
    * @param mayBegin returns whether writes may still start
-   * @param undone called with each request that could not be completed asynchronously and must be executed on a thread; must not block
-   * @param done called with the reply to each request that was completed asynchronously; must not block
+   * @param undone called with each request that could not be completed asynchronously and must be
+   *     executed on a thread; must not block
+   * @param done called with the reply to each request that was completed asynchronously; must not
+   *     block
    */
   AsyncCommandStarter(
       BlockDevice device,

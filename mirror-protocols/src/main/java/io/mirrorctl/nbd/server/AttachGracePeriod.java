@@ -8,9 +8,13 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The grace period during which an attached array stays reserved for a host that has disconnected. The host may be failing over to another node. Other hosts can attach the array once this node has seen the same claim for a minute with its holder disconnected. This rule needs no comparison of clocks between nodes.
+ * The grace period during which an attached array stays reserved for a host that has disconnected.
+ * The host may be failing over to another node. Other hosts can attach the array once this node has
+ * seen the same claim for a minute with its holder disconnected. This rule needs no comparison of
+ * clocks between nodes.
  *
- * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host can reconnect to this node while the node is stalled.
+ * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host
+ * can reconnect to this node while the node is stalled.
  *
  * <p>Threading: thread-safe.
  */
@@ -19,7 +23,8 @@ final class AttachGracePeriod {
   private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The granularity, in seconds, of the remaining time in messages. Rounding keeps a waiting client from logging a new message for every attempt.
+   * The granularity, in seconds, of the remaining time in messages. Rounding keeps a waiting client
+   * from logging a new message for every attempt.
    */
   private static final long REPORT_STEP_SECONDS = 10;
 
@@ -37,7 +42,9 @@ final class AttachGracePeriod {
   private long lastStep;
 
   /**
-   * Returns the reason why another host cannot attach the array yet, or empty if the grace period is over.
+   * Returns the reason why another host cannot attach the array yet, or empty if the grace period
+   * is over.
+   *
    * @param claim a claim that is still held although its holder is disconnected
    */
   synchronized Optional<String> refusalReason(AttachLock.Claim claim, Env env) {

@@ -4,7 +4,7 @@ import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -17,7 +17,11 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The single client that has an export attached, and its sessions. The client keeps the export until its last session has ended and all its requests have completed. If another client is waiting, sessions whose host is unresponsive are terminated. After a disconnect, the export stays {@linkplain AttachGracePeriod reserved} for a grace period, unless the client has reported that it detached the array.
+ * The single client that has an export attached, and its sessions. The client keeps the export
+ * until its last session has ended and all its requests have completed. If another client is
+ * waiting, sessions whose host is unresponsive are terminated. After a disconnect, the export stays
+ * {@linkplain AttachGracePeriod reserved} for a grace period, unless the client has reported that
+ * it detached the array.
  *
  * <p>Threading: thread-safe.
  */
@@ -25,14 +29,15 @@ final class AttachedClient {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
-   * How long the attached client's host is probed for a response. Probing can stop after this time, because a waiting client will retry and start a new probe.
+   * How long the attached client's host is probed for a response. Probing can stop after this time,
+   * because a waiting client will retry and start a new probe.
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final AttachLock shared;
 
   @GuardedBy("this")
-  private DiskClient.@Nullable Attached present;
+  private DiskClientIdentity.@Nullable Attached present;
 
   /** Whether a thread is acquiring the shared lock. */
   @GuardedBy("this")
@@ -46,7 +51,8 @@ final class AttachedClient {
   private boolean detached;
 
   /**
-   * The grace period of a disconnected client. Only the thread that has set {@link #taking} uses it.
+   * The grace period of a disconnected client. Only the thread that has set {@link #taking} uses
+   * it.
    */
   private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
@@ -64,7 +70,7 @@ final class AttachedClient {
    * @param nanos how long to wait for another client to leave
    * @return the reason for refusing the session, or null if it is admitted
    */
-  @Nullable String admit(Session session, DiskClient.Attached client, long nanos, Env env)
+  @Nullable String admit(Session session, DiskClientIdentity.Attached client, long nanos, Env env)
       throws InterruptedException {
     long until = env.ticker().read() + nanos;
     synchronized (this) {
@@ -138,7 +144,7 @@ final class AttachedClient {
   }
 
   @GuardedBy("this")
-  private boolean isHeldAgainst(DiskClient.Attached client) {
+  private boolean isHeldAgainst(DiskClientIdentity.Attached client) {
     return present != null && !present.isSameAs(client);
   }
 

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
-import io.mirrorctl.nbd.DiskClient;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
@@ -39,7 +39,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   private @Nullable ByteBuffer inputMemory;
 
   /**
-   * The export whose writer lock this connection has acquired for its client; null if the client only reads. Only one thread uses this field.
+   * The export whose writer lock this connection has acquired for its client; null if the client
+   * only reads. Only one thread uses this field.
    */
   private @Nullable Export written;
 
@@ -80,7 +81,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   /**
-   * Aborts the handshake. To end an established session, use the methods of {@link Session} instead.
+   * Aborts the handshake. To end an established session, use the methods of {@link Session}
+   * instead.
    */
   void abort() {
     closed = true;
@@ -106,9 +108,9 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
     boolean agreed = false;
     try {
       Transport plain = Transport.plain(line);
-      ByteBuffer memory = server.memory().acquire(ConnectionInput.BUFFER_BYTES);
+      ByteBuffer memory = server.memory().acquire(ConnectionInputBuffer.BUFFER_BYTES);
       inputMemory = memory;
-      var input = new ConnectionInput(plain, memory);
+      var input = new ConnectionInputBuffer(plain, memory);
       agreed = new Negotiation(server, tls, this, plain, input).run();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "nbd {0}: closed, {1}", peer, e.getMessage());
@@ -139,7 +141,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   /**
-   * Returns how long the client may be kept waiting for admission. The limit is half of the time until the handshake deadline, which leaves time for the rest of the handshake.
+   * Returns how long the client may be kept waiting for admission. The limit is half of the time
+   * until the handshake deadline, which leaves time for the rest of the handshake.
    */
   private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;
@@ -152,7 +155,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   @Override
-  public boolean isReadOnlyFor(Export export, DiskClient client, boolean going)
+  public boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean going)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return false;
@@ -179,7 +182,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   @Override
-  public @Nullable String admit(HandshakeResult agreed, Transport transport, ConnectionInput input)
+  public @Nullable String admit(
+      HandshakeResult agreed, Transport transport, ConnectionInputBuffer input)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return refusal.get();
@@ -193,14 +197,14 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
     Export export = agreed.export();
     var candidate = new Session(peer, transport, input, agreed, server, () -> end(export));
     String obstacle = export.admit(candidate, arrival, maxWaitNanos());
-    if (obstacle == null && agreed.client() instanceof DiskClient.Attached client) {
+    if (obstacle == null && agreed.client() instanceof DiskClientIdentity.Attached client) {
       obstacle = export.attached().admit(candidate, client, maxWaitNanos(), server.env());
       if (obstacle != null) {
         export.ended(candidate);
       }
     }
     if (obstacle == null && server.fences().isPresent()) {
-      NodeFences fences = server.fences().get();
+      DiskFencingEnforcer fences = server.fences().get();
       obstacle = fences.admit(candidate, agreed.client(), writes, arrival, maxWaitNanos());
       if (obstacle != null) {
         export.ended(candidate);

@@ -20,9 +20,15 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that reconnects after losing its connection must not race with its own earlier writes. A new session is therefore admitted only under two conditions. First, no closed session may have a write in flight. Second, every other session must be known to have still been open when the new client connected. If clients identify themselves, the sessions of other clients are ignored.
+ * <p>A client that reconnects after losing its connection must not race with its own earlier
+ * writes. A new session is therefore admitted only under two conditions. First, no closed session
+ * may have a write in flight. Second, every other session must be known to have still been open
+ * when the new client connected. If clients identify themselves, the sessions of other clients are
+ * ignored.
  *
- * <p>One case is not protected: the server never sees a client's disconnect because the host or the network failed, and the client reconnects without a {@linkplain SessionId session ID}. The old session of such a client appears idle until the keepalive timeout closes it.
+ * <p>One case is not protected: the server never sees a client's disconnect because the host or the
+ * network failed, and the client reconnects without a {@linkplain SessionId session ID}. The old
+ * session of such a client appears idle until the keepalive timeout closes it.
  *
  * <p>Threading: thread-safe.
  */
@@ -80,9 +86,7 @@ final class Export {
     return attached;
   }
 
-  /**
-   * Returns the lock that the server must acquire before it lets a client write to this export.
-   */
+  /** Returns the lock that the server must acquire before it lets a client write to this export. */
   WriterLock writerLock() {
     return writerLock;
   }
@@ -236,7 +240,8 @@ final class Export {
   }
 
   /**
-   * Waits until the sessions of already disconnected clients have ended, or until the time limit expires.
+   * Waits until the sessions of already disconnected clients have ended, or until the time limit
+   * expires.
    */
   void awaitLeaving(Duration limit) throws InterruptedException {
     List<Session> all;

@@ -1,12 +1,13 @@
 package io.mirrorctl.nbd.server;
 
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.SessionId;
 import java.util.Optional;
 
 /**
  * The parameters that a client and the server agreed on during the handshake.
+ *
  * @param export the export that is served
  * @param rules the rules for validating requests
  * @param headers the header format of requests and replies
@@ -17,7 +18,7 @@ record HandshakeResult(
     Export export,
     RequestValidator rules,
     Headers headers,
-    DiskClient client,
+    DiskClientIdentity client,
     Optional<SessionId> session) {
   /** The wire format of requests and replies. */
   enum Headers {

@@ -4,9 +4,9 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LostWrites;
+import io.mirrorctl.core.block.LostWriteReporter;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -28,7 +28,8 @@ final class NbdCommandExecutor {
   private static final System.Logger LOG = System.getLogger(NbdCommandExecutor.class.getName());
 
   /**
-   * The maximum number of descriptors in one block status reply. A client that needs more descriptors sends another request for the rest of the range.
+   * The maximum number of descriptors in one block status reply. A client that needs more
+   * descriptors sends another request for the rest of the range.
    */
   private static final int MAX_DESCRIPTORS = 1 << 14;
 
@@ -46,18 +47,18 @@ final class NbdCommandExecutor {
   private static final long CACHE_LIMIT = 32L << 20;
 
   private final BlockDevice device;
-  private final LostWrites lost;
+  private final LostWriteReporter lost;
   private final AlignedBuffers memory;
 
   /** Whether the client accepts structured replies, and therefore holes in read replies. */
   private final boolean structured;
 
-  private final DiskClient client;
+  private final DiskClientIdentity client;
 
   NbdCommandExecutor(
-      BlockDevice device, AlignedBuffers memory, boolean structured, DiskClient client) {
+      BlockDevice device, AlignedBuffers memory, boolean structured, DiskClientIdentity client) {
     this.device = device;
-    this.lost = new LostWrites(device);
+    this.lost = new LostWriteReporter(device);
     this.memory = memory;
     this.structured = structured;
     this.client = client;
@@ -122,7 +123,7 @@ final class NbdCommandExecutor {
   Reply data(Request request, ByteBuffer payload) {
     List<Reply.Run> runs =
         structured && !request.has(Nbd.CMD_FLAG_DF)
-            ? ZeroRuns.of(payload)
+            ? ZeroRangeScanner.of(payload)
             : List.of(new Reply.Run(0, payload.limit(), false));
     return new Reply.Data(request, payload, runs);
   }

@@ -47,6 +47,7 @@ public final class NbdExports {
 
   /**
    * Exports a device like {@link #add(String, BlockDevice, String, boolean)}, with the given locks.
+   *
    * @param lock ensures that only one client at a time has the export attached exclusively
    * @param writers decides which clients may write
    */
@@ -68,8 +69,11 @@ public final class NbdExports {
   }
 
   /**
-   * Sets whether clients may write to an export, provided that its device is writable. Clients learn the setting when they connect.
-   * @return the connected writers that prevent the export from becoming read-only; if the list is not empty, the setting was not changed
+   * Sets whether clients may write to an export, provided that its device is writable. Clients
+   * learn the setting when they connect.
+   *
+   * @return the connected writers that prevent the export from becoming read-only; if the list is
+   *     not empty, the setting was not changed
    */
   public List<String> allowWrites(String name, boolean allowed) {
     Export export = byName.get(name);
@@ -78,6 +82,7 @@ public final class NbdExports {
 
   /**
    * Gives new clients of an export read-only access until {@link #allowWrites} is called.
+   *
    * @return the connected clients that can continue to write
    */
   public List<String> admitOnlyReaders(String name) {
@@ -86,7 +91,9 @@ public final class NbdExports {
   }
 
   /**
-   * Waits for the sessions of recently disconnected clients of an export to end. A leftover session could otherwise cause an operation on the export to be refused. This method waits at most one second for a busy session.
+   * Waits for the sessions of recently disconnected clients of an export to end. A leftover session
+   * could otherwise cause an operation on the export to be refused. This method waits at most one
+   * second for a busy session.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);
@@ -110,7 +117,8 @@ public final class NbdExports {
   }
 
   /**
-   * Returns the host that has an export attached and is connected. If that host is dead, the server closes its sessions a few seconds after this call.
+   * Returns the host that has an export attached and is connected. If that host is dead, the server
+   * closes its sessions a few seconds after this call.
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);

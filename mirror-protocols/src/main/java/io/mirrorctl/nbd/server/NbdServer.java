@@ -5,10 +5,10 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.ListeningSocket;
+import io.mirrorctl.net.MultiConnectionReader;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.Quota;
-import io.mirrorctl.net.SharedReader;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -38,19 +38,20 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of excess connections that can be waiting for a refusal message at the same time. The server closes further excess connections without a message.
+   * The maximum number of excess connections that can be waiting for a refusal message at the same
+   * time. The server closes further excess connections without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
   private final NbdServerContext server;
   private final ServerTls tls;
-  private final List<Listener> listeners;
+  private final List<ListeningSocket> listeners;
   private final Set<Connection> connections = ConcurrentHashMap.newKeySet();
   private final Quota connectionQuota;
   private final Quota refusalQuota = new Quota(MAX_CONCURRENT_REFUSALS);
   private volatile boolean closed;
 
-  private NbdServer(NbdServerContext server, ServerTls tls, List<Listener> listeners) {
+  private NbdServer(NbdServerContext server, ServerTls tls, List<ListeningSocket> listeners) {
     this.server = server;
     this.tls = tls;
     this.listeners = listeners;
@@ -79,24 +80,31 @@ public final class NbdServer implements Closeable {
    * @param fences decides which clients may use the only export; if empty, all clients may
    */
   public static NbdServer start(
-      NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env)
+      NbdServerConfig config, NbdExports exports, Optional<DiskFencingEnforcer> fences, Env env)
       throws IOException {
-    return start(config, exports, fences, env, SharedReader.defaultThreshold());
+    return start(config, exports, fences, env, MultiConnectionReader.defaultThreshold());
   }
 
   /**
-   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom threshold for the shared reader.
-   * @param many the number of busy connections at which a single shared thread takes over reading from them
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom
+   * threshold for the shared reader.
+   *
+   * @param many the number of busy connections at which a single shared thread takes over reading
+   *     from them
    */
   static NbdServer start(
-      NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env, int many)
+      NbdServerConfig config,
+      NbdExports exports,
+      Optional<DiskFencingEnforcer> fences,
+      Env env,
+      int many)
       throws IOException {
     ServerTls tls = new ServerTls(config.tls());
-    List<Listener> listeners = Listener.openAll(config.addresses(), config.allowed());
+    List<ListeningSocket> listeners = ListeningSocket.openAll(config.addresses(), config.allowed());
     try {
       return start(config, exports, fences, env, many, tls, listeners);
     } catch (IOException | RuntimeException | Error e) {
-      for (Listener listener : listeners) {
+      for (ListeningSocket listener : listeners) {
         try {
           listener.close();
         } catch (IOException inVain) {
@@ -110,11 +118,11 @@ public final class NbdServer implements Closeable {
   private static NbdServer start(
       NbdServerConfig config,
       NbdExports exports,
-      Optional<NodeFences> fences,
+      Optional<DiskFencingEnforcer> fences,
       Env env,
       int many,
       ServerTls tls,
-      List<Listener> listeners)
+      List<ListeningSocket> listeners)
       throws IOException {
     var watch = new ConnectionWatchdog(env);
     var resources =
@@ -126,13 +134,13 @@ public final class NbdServer implements Closeable {
             new ByteBudget(config.inFlightBytes(), config.inFlightBytes() / 4),
             new Quota(config.threads()),
             watch,
-            new SharedReader(env, watch, config.connections(), many),
+            new MultiConnectionReader(env, watch, config.connections(), many),
             fences,
             new ShutdownAnnouncer(env.ticker()));
     var server = new NbdServer(resources, tls, listeners);
     env.io().execute(resources.watch());
     env.io().execute(resources.reader()::run);
-    for (Listener listener : listeners) {
+    for (ListeningSocket listener : listeners) {
       env.io()
           .execute(() -> listener.acceptAll("nbd", env, socket -> server.admit(listener, socket)));
     }
@@ -141,18 +149,19 @@ public final class NbdServer implements Closeable {
 
   /** Returns the listening addresses, including any ports that the system has chosen. */
   public List<Endpoint> addresses() {
-    return listeners.stream().map(Listener::address).toList();
+    return listeners.stream().map(ListeningSocket::address).toList();
   }
 
   /**
-   * Returns the number of connections. The count includes connections that are still in the handshake, and excludes connections that only poll for a shutdown announcement.
+   * Returns the number of connections. The count includes connections that are still in the
+   * handshake, and excludes connections that only poll for a shutdown announcement.
    */
   public int connections() {
     return Math.max(0, connectionQuota.used() - server.shutdown().connections());
   }
 
   /** Returns the number of connections that the shared reader thread is currently reading. */
-  int readTogether() {
+  int sharedReaderConnections() {
     return server.reader().guests();
   }
 
@@ -161,7 +170,7 @@ public final class NbdServer implements Closeable {
     return server.budget().used();
   }
 
-  private void admit(Listener listener, SocketChannel socket) throws IOException {
+  private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     Optional<String> refusal = Optional.empty();
     Quota quota = connectionQuota;
@@ -213,7 +222,9 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Announces to the nodes that this disk server is about to shut down, and keeps serving until the nodes have stopped using the disk.
+   * Announces to the nodes that this disk server is about to shut down, and keeps serving until the
+   * nodes have stopped using the disk.
+   *
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */
   public void announceShutdown(Duration rebuildTimeout) throws InterruptedException {
@@ -221,12 +232,14 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Stops the server. The server stops accepting connections, waits up to {@link NbdServerConfig#drainLimit} for requests in flight, and then closes every connection. When this method returns, the devices are no longer in use. The exports are not changed.
+   * Stops the server. The server stops accepting connections, waits up to {@link
+   * NbdServerConfig#drainLimit} for requests in flight, and then closes every connection. When this
+   * method returns, the devices are no longer in use. The exports are not changed.
    */
   @Override
   public void close() throws IOException {
     closed = true;
-    for (Listener listener : listeners) {
+    for (ListeningSocket listener : listeners) {
       listener.close();
     }
     List<Connection> all = List.copyOf(connections);

@@ -70,7 +70,8 @@ public record NbdServerConfig(
   }
 
   /**
-   * The default limit on payload in memory, which is enough to keep disks and networks busy. The array needs an equal amount of additional memory while its members process the requests.
+   * The default limit on payload in memory, which is enough to keep disks and networks busy. The
+   * array needs an equal amount of additional memory while its members process the requests.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

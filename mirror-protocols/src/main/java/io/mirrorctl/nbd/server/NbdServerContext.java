@@ -6,8 +6,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.ConnectionResources;
 import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.MultiConnectionReader;
 import io.mirrorctl.net.Quota;
-import io.mirrorctl.net.SharedReader;
 import java.util.Optional;
 
 /**
@@ -23,12 +23,12 @@ record NbdServerContext(
     ByteBudget budget,
     Quota extraThreads,
     ConnectionWatchdog watch,
-    SharedReader reader,
-    Optional<NodeFences> fences,
+    MultiConnectionReader reader,
+    Optional<DiskFencingEnforcer> fences,
     ShutdownAnnouncer shutdown) {
 
   /** Returns the resources and limits of a connection to the given device. */
-  ConnectionResources terms(BlockDevice device) {
+  ConnectionResources connectionResources(BlockDevice device) {
     return new ConnectionResources(
         env,
         watch,

@@ -2,15 +2,15 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
-import io.mirrorctl.nbd.DiskClient;
-import io.mirrorctl.nbd.HostReport;
+import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.HostHealthSource;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
-import io.mirrorctl.nbd.ShutdownVotes;
+import io.mirrorctl.nbd.ShutdownVoteCodec;
 import io.mirrorctl.nbd.server.HandshakeResult.Headers;
-import io.mirrorctl.nbd.server.OptionData.Malformed;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.nbd.server.OptionDataReader.Malformed;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -33,12 +33,14 @@ final class Negotiation {
   static final int CONTEXT_ID = 1;
 
   /**
-   * The maximum size of an option's data, enough for two long names and a few queries. The server discards the data of a larger option and replies with an error.
+   * The maximum size of an option's data, enough for two long names and a few queries. The server
+   * discards the data of a larger option and replies with an error.
    */
   private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
-   * The maximum size of an oversized option that the server reads and discards. The server treats a larger length as an attack or as invalid data, and closes the connection.
+   * The maximum size of an oversized option that the server reads and discards. The server treats a
+   * larger length as an attack or as invalid data, and closes the connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
 
@@ -49,7 +51,7 @@ final class Negotiation {
      *
      * @return the reason for refusing the client, or null if it is admitted
      */
-    @Nullable String admit(HandshakeResult agreed, Transport transport, ConnectionInput input)
+    @Nullable String admit(HandshakeResult agreed, Transport transport, ConnectionInputBuffer input)
         throws InterruptedException;
 
     /**
@@ -58,7 +60,7 @@ final class Negotiation {
      * @param going whether the client is entering the transmission phase now, in which case the
      *     call may block
      */
-    boolean isReadOnlyFor(Export export, DiskClient client, boolean going)
+    boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean going)
         throws InterruptedException;
 
     /**
@@ -75,7 +77,7 @@ final class Negotiation {
   private final Gate gate;
 
   private Transport transport;
-  private ConnectionInput input;
+  private ConnectionInputBuffer input;
   private boolean fixed;
   private boolean zeroes;
   private Headers headers = Headers.SIMPLE;
@@ -83,11 +85,12 @@ final class Negotiation {
   /** The export for which base:allocation was selected, under the name that the client used. */
   private Optional<String> allocationOf = Optional.empty();
 
-  private DiskClient client = new DiskClient.Unknown();
+  private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
   /**
-   * Whether the client has sent an option that proves that the client is not a node of an earlier release.
+   * Whether the client has sent an option that proves that the client is not a node of an earlier
+   * release.
    */
   private boolean unlikeReleasedNode;
 
@@ -96,7 +99,7 @@ final class Negotiation {
       ServerTls tls,
       Gate gate,
       Transport transport,
-      ConnectionInput input) {
+      ConnectionInputBuffer input) {
     this.server = server;
     this.tls = tls;
     this.gate = gate;
@@ -127,10 +130,12 @@ final class Negotiation {
       int length = header.getInt();
       if (length < 0 || length > MAX_SKIPPED_BYTES) {
         throw new ProtocolViolation(
-            "option %d with %d bytes of data exceeds the size limit".formatted(option, Integer.toUnsignedLong(length)));
+            "option %d with %d bytes of data exceeds the size limit"
+                .formatted(option, Integer.toUnsignedLong(length)));
       }
       if (!fixed && option != Nbd.OPT_EXPORT_NAME) {
-        throw new ProtocolViolation("option " + option + " was sent without fixed newstyle negotiation");
+        throw new ProtocolViolation(
+            "option " + option + " was sent without fixed newstyle negotiation");
       }
       Step step = option == Nbd.OPT_EXPORT_NAME ? exportName(length) : option(option, length);
       if (step != Step.NEXT_OPTION) {
@@ -177,7 +182,7 @@ final class Negotiation {
     }
     ByteBuffer bytes = ByteBuffer.allocate(length);
     input.readFully(bytes);
-    var data = new OptionData(bytes.flip());
+    var data = new OptionDataReader(bytes.flip());
     if (option == Nbd.OPT_ABORT) {
       answer(replies.ack());
       return Step.END;
@@ -238,13 +243,14 @@ final class Negotiation {
     return Step.NEXT_OPTION;
   }
 
-  private void list(OptionData data, OptionReplies replies) throws Malformed {
+  private void list(OptionDataReader data, OptionReplies replies) throws Malformed {
     data.end();
     server.exports().all().forEach(replies::server);
     replies.ack();
   }
 
-  private Step startTls(OptionData data, OptionReplies replies) throws IOException, Malformed {
+  private Step startTls(OptionDataReader data, OptionReplies replies)
+      throws IOException, Malformed {
     data.end();
     if (transport.isTls()) {
       return answer(replies.error(Nbd.REP_ERR_INVALID, "TLS is in use already"));
@@ -259,15 +265,15 @@ final class Negotiation {
     }
     answer(replies.ack());
     transport = tls.accept(transport.line());
-    input = new ConnectionInput(transport, input.bytes());
+    input = new ConnectionInputBuffer(transport, input.bytes());
     headers = Headers.SIMPLE;
     allocationOf = Optional.empty();
-    client = new DiskClient.Unknown();
+    client = new DiskClientIdentity.Unknown();
     session = Optional.empty();
     return Step.NEXT_OPTION;
   }
 
-  private Step infoOrGo(int option, OptionData data, OptionReplies replies)
+  private Step infoOrGo(int option, OptionDataReader data, OptionReplies replies)
       throws IOException, InterruptedException, Malformed {
     String name = data.string();
     int count = data.u16();
@@ -312,15 +318,17 @@ final class Negotiation {
     ByteBuffer bytes = ByteBuffer.allocate(length);
     input.readFully(bytes);
     if (mustEncrypt()) {
-      throw new ProtocolViolation("the client selected an export without TLS, but this server requires TLS");
+      throw new ProtocolViolation(
+          "the client selected an export without TLS, but this server requires TLS");
     }
     if (headers == Headers.EXTENDED) {
       throw new ProtocolViolation(
-          "the client selected an export with EXPORT_NAME after extended headers were" + " negotiated");
+          "the client selected an export with EXPORT_NAME after extended headers were"
+              + " negotiated");
     }
     String name;
     try {
-      name = new OptionData(bytes.flip()).string(length);
+      name = new OptionDataReader(bytes.flip()).string(length);
     } catch (Malformed e) {
       throw new ProtocolViolation("invalid export name: " + e.getMessage());
     }
@@ -355,14 +363,20 @@ final class Negotiation {
   }
 
   /**
-   * Returns whether the server may offer multiple connections to a writer. A disk server does not offer multiple connections to an anonymous client, because the server cannot tell which connections belong to that client. The exception is a node of an earlier release, which is anonymous but opens only one connection. Such a node would refuse to reconnect to a server that has stopped offering multiple connections.
+   * Returns whether the server may offer multiple connections to a writer. A disk server does not
+   * offer multiple connections to an anonymous client, because the server cannot tell which
+   * connections belong to that client. The exception is a node of an earlier release, which is
+   * anonymous but opens only one connection. Such a node would refuse to reconnect to a server that
+   * has stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;
-    return server.fences().isEmpty() || !(client instanceof DiskClient.Unknown) || likeReleasedNode;
+    return server.fences().isEmpty()
+        || !(client instanceof DiskClientIdentity.Unknown)
+        || likeReleasedNode;
   }
 
-  private void metaContext(boolean select, OptionData data, OptionReplies replies)
+  private void metaContext(boolean select, OptionDataReader data, OptionReplies replies)
       throws Malformed {
     String name = data.string();
     int count = data.u32();
@@ -388,23 +402,23 @@ final class Negotiation {
     replies.ack();
   }
 
-  private void handleDiskServerOption(int option, OptionData data, OptionReplies replies)
+  private void handleDiskServerOption(int option, OptionDataReader data, OptionReplies replies)
       throws InterruptedException, Malformed {
     if (server.fences().isEmpty()) {
       replies.error(Nbd.REP_ERR_UNSUP, "this is not a disk server");
       return;
     }
-    NodeFences fences = server.fences().get();
+    DiskFencingEnforcer fences = server.fences().get();
     try {
       if (option == Nbd.OPT_IDENTIFY) {
-        var who = new DiskClient.Member(data.identity());
+        var who = new DiskClientIdentity.Member(data.identity());
         data.end();
         checkSameIdentity(who);
         fences.identify(who.node());
         client = who;
         replies.storage(fences.storage()).ack();
       } else if (option == Nbd.OPT_CLAIM) {
-        DiskClient.Single who = data.single();
+        DiskClientIdentity.Single who = data.single();
         data.end();
         checkSameIdentity(who);
         client = who;
@@ -419,24 +433,25 @@ final class Negotiation {
         fences.fence(node("a fence"), victims);
         replies.ack();
       }
-    } catch (NodeFences.RefusedException e) {
+    } catch (DiskFencingEnforcer.RefusedException e) {
       replies.error(Nbd.REP_ERR_POLICY, e.getMessage());
     } catch (IOException e) {
       replies.error(Nbd.REP_ERR_PLATFORM, e.getMessage());
     }
   }
 
-  private void session(OptionData data, OptionReplies replies) throws Malformed {
+  private void session(OptionDataReader data, OptionReplies replies) throws Malformed {
     SessionId next = data.session();
     data.end();
-    if (client instanceof DiskClient.Unknown) {
+    if (client instanceof DiskClientIdentity.Unknown) {
       throw new Malformed("a session was requested by a client that has not identified itself");
     }
     session = Optional.of(next);
     replies.ack();
   }
 
-  private void checkPath(OptionData data, OptionReplies replies) throws IOException, Malformed {
+  private void checkPath(OptionDataReader data, OptionReplies replies)
+      throws IOException, Malformed {
     String name = data.string();
     data.end();
     Optional<Export> export = server.exports().find(name);
@@ -448,30 +463,31 @@ final class Negotiation {
     replies.ack();
   }
 
-  private void hostReport(OptionData data, OptionReplies replies) throws Malformed {
+  private void hostReport(OptionDataReader data, OptionReplies replies) throws Malformed {
     String name = data.string();
     data.end();
-    if (server.exports().find(name).map(Export::device).orElse(null) instanceof HostReport disk) {
+    if (server.exports().find(name).map(Export::device).orElse(null)
+        instanceof HostHealthSource disk) {
       replies.hostReport(disk.hostReport());
     }
     replies.ack();
   }
 
-  private void attach(OptionData data, OptionReplies replies) throws Malformed {
+  private void attach(OptionDataReader data, OptionReplies replies) throws Malformed {
     if (server.fences().isPresent()) {
       replies.error(Nbd.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
       return;
     }
-    DiskClient.Attached who = data.attached();
+    DiskClientIdentity.Attached who = data.attached();
     data.end();
     checkSameIdentity(who);
     client = who;
     replies.ack();
   }
 
-  private void pollShutdown(OptionData data, OptionReplies replies)
+  private void pollShutdown(OptionDataReader data, OptionReplies replies)
       throws InterruptedException, Malformed {
-    Vote vote = ShutdownVotes.decode(data.u32());
+    Vote vote = ShutdownVoteCodec.decode(data.u32());
     data.end();
     if (server.fences().isEmpty()) {
       replies.error(Nbd.REP_ERR_UNSUP, "this is not a disk server");
@@ -482,19 +498,21 @@ final class Negotiation {
     }
   }
 
-  private void checkSameIdentity(DiskClient who) throws Malformed {
-    if (!(client instanceof DiskClient.Unknown) && !client.equals(who)) {
+  private void checkSameIdentity(DiskClientIdentity who) throws Malformed {
+    if (!(client instanceof DiskClientIdentity.Unknown) && !client.equals(who)) {
       throw new Malformed(
           "the client identified itself as %s, but previously as %s".formatted(who, client));
     }
   }
 
   /**
-   * Returns the client's node identity, or throws if the client has not identified itself as a node.
+   * Returns the client's node identity, or throws if the client has not identified itself as a
+   * node.
+   *
    * @param request the name of the request that needs the identity, for the error message
    */
   private NodeIdentity node(String request) throws Malformed {
-    if (!(client instanceof DiskClient.Member(NodeIdentity node))) {
+    if (!(client instanceof DiskClientIdentity.Member(NodeIdentity node))) {
       throw new Malformed(
           request + " was requested by a client that has not identified itself as a node");
     }

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.server.HandshakeResult.Headers;
 import io.mirrorctl.net.GatheringWriteBuffer;
-import io.mirrorctl.net.Outbox;
+import io.mirrorctl.net.OutgoingMessageQueue;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -18,9 +18,10 @@ import java.util.Arrays;
  *
  * <p>Threading: used by one thread at a time.
  */
-final class ReplyBatch implements Outbox.BatchEncoder<Reply> {
+final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
   /**
-   * The maximum space that one reply needs in the staging buffer. The worst case is a sparse read, which has many chunk headers.
+   * The maximum space that one reply needs in the staging buffer. The worst case is a sparse read,
+   * which has many chunk headers.
    */
   private static final int SHORT_BYTES = 4096;
 
@@ -48,7 +49,7 @@ final class ReplyBatch implements Outbox.BatchEncoder<Reply> {
 
   @Override
   public boolean hasRoom() {
-    return out.hasRoom(SHORT_BYTES, ZeroRuns.MAX_RUNS);
+    return out.hasRoom(SHORT_BYTES, ZeroRangeScanner.MAX_RUNS);
   }
 
   @Override

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RetryElsewhereException;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
 
@@ -26,9 +26,9 @@ record RequestError(int error, String text) {
    * Returns the error for a lack of memory. A client that has an array attached gets ESHUTDOWN,
    * because it can wait or continue through another node.
    */
-  static RequestError outOfMemory(DiskClient client) {
+  static RequestError outOfMemory(DiskClientIdentity client) {
     return new RequestError(
-        client instanceof DiskClient.Attached ? Nbd.ESHUTDOWN : Nbd.ENOMEM,
+        client instanceof DiskClientIdentity.Attached ? Nbd.ESHUTDOWN : Nbd.ENOMEM,
         "the server is out of memory");
   }
 
@@ -36,7 +36,7 @@ record RequestError(int error, String text) {
    * Returns the error for a request that the device rejected or failed. If waiting may help, a
    * client that has an array attached is asked to retry the request through another connection.
    */
-  static RequestError of(IOException e, Request request, DiskClient client) {
+  static RequestError of(IOException e, Request request, DiskClientIdentity client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();
     if (e instanceof RetryElsewhereException) {
       return new RequestError(Nbd.ESHUTDOWN, text);
@@ -51,7 +51,7 @@ record RequestError(int error, String text) {
           case IoFailure.NOT_SUPPORTED ->
               request.has(Nbd.CMD_FLAG_FAST_ZERO) ? Nbd.ENOTSUP : Nbd.EINVAL;
           case GONE, TIMEOUT ->
-              client instanceof DiskClient.Attached
+              client instanceof DiskClientIdentity.Attached
                   ? Nbd.ESHUTDOWN
                   : Nbd.EIO; // ESHUTDOWN makes an attached client wait and retry.
           case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> Nbd.EIO;

@@ -1,11 +1,11 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.server.HandshakeResult.Headers;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
@@ -26,13 +26,13 @@ final class RequestReader {
    */
   private static final int MAX_SKIP_FACTOR = 4;
 
-  private final ConnectionInput input;
+  private final ConnectionInputBuffer input;
   private final Headers headers;
   private final RequestValidator rules;
   private final AlignedBuffers memory;
   private final ByteBudget.Share share;
   private final StallTimer patience;
-  private final DiskClient client;
+  private final DiskClientIdentity client;
 
   /** Whether {@link #awaitsRest} has started the stall timer. */
   private boolean awaited;
@@ -43,13 +43,13 @@ final class RequestReader {
    * @param patience the stall timer for a request that has begun to arrive
    */
   RequestReader(
-      ConnectionInput input,
+      ConnectionInputBuffer input,
       Headers headers,
       RequestValidator rules,
       AlignedBuffers memory,
       ByteBudget.Share share,
       StallTimer patience,
-      DiskClient client) {
+      DiskClientIdentity client) {
     this.input = input;
     this.headers = headers;
     this.rules = rules;
@@ -89,7 +89,9 @@ final class RequestReader {
   }
 
   /**
-   * Returns whether an incomplete request is buffered and will fit into the buffer, so that {@link #tryNext} can read it later. In that case this method starts the stall timer, which limits how long the client may take to send the rest.
+   * Returns whether an incomplete request is buffered and will fit into the buffer, so that {@link
+   * #tryNext} can read it later. In that case this method starts the stall timer, which limits how
+   * long the client may take to send the rest.
    */
   boolean awaitsRest() {
     int arrived = input.buffered();
@@ -114,7 +116,7 @@ final class RequestReader {
     int headerBytes = headers.requestBytes();
     return header.getInt(begin) == magic()
             && payload >= 0
-            && payload <= ConnectionInput.BUFFER_BYTES - headerBytes
+            && payload <= ConnectionInputBuffer.BUFFER_BYTES - headerBytes
         ? headerBytes + (int) payload
         : 0;
   }
@@ -180,7 +182,9 @@ final class RequestReader {
   }
 
   /**
-   * Returns the unsigned payload length of the request whose header starts at the given position. Extended headers require a flag on requests with a payload, but QEMU omits the flag on writes. A write is therefore always assumed to have a payload.
+   * Returns the unsigned payload length of the request whose header starts at the given position.
+   * Extended headers require a flag on requests with a payload, but QEMU omits the flag on writes.
+   * A write is therefore always assumed to have a payload.
    */
   private long payload(ByteBuffer header, int at) {
     boolean hasPayload =

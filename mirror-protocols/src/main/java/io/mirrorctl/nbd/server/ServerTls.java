@@ -57,7 +57,9 @@ final class ServerTls {
   }
 
   /**
-   * Performs the TLS handshake on a connection. The client must already have been told to start TLS.
+   * Performs the TLS handshake on a connection. The client must already have been told to start
+   * TLS.
+   *
    * @throws ProtocolViolation if the handshake fails
    */
   Transport accept(PeerSocket line) throws IOException {

@@ -4,11 +4,11 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.RequestDispatcher;
 import io.mirrorctl.net.StallTimer;
@@ -20,9 +20,12 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An NBD connection in the transmission phase. This class executes NBD requests on the device and manages their buffers. The {@link RequestDispatcher} receives and schedules the requests, and sends the replies.
+ * An NBD connection in the transmission phase. This class executes NBD requests on the device and
+ * manages their buffers. The {@link RequestDispatcher} receives and schedules the requests, and
+ * sends the replies.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the session ends. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the session ends. The other methods are thread-safe.
  */
 final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   private final String peer;
@@ -33,7 +36,7 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   private final RequestDispatcher<Request, Reply> exchange;
   private final AlignedBuffers memory;
   private final ByteBudget.Share share;
-  private final DiskClient client;
+  private final DiskClientIdentity client;
   private final Optional<SessionId> id;
   private final boolean mayWrite;
 
@@ -55,7 +58,7 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   Session(
       String peer,
       Transport transport,
-      ConnectionInput input,
+      ConnectionInputBuffer input,
       HandshakeResult agreed,
       NbdServerContext server,
       Runnable whenOver) {
@@ -76,7 +79,7 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
             transport,
             this,
             new ReplyBatch(agreed.headers(), Negotiation.CONTEXT_ID, memory),
-            server.terms(device),
+            server.connectionResources(device),
             whenOver);
     this.started =
         new AsyncCommandStarter(
@@ -131,10 +134,8 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
     return mayWrite;
   }
 
-  /**
-   * Returns the identity that the client has reported, which may be incomplete.
-   */
-  DiskClient client() {
+  /** Returns the identity that the client has reported, which may be incomplete. */
+  DiskClientIdentity client() {
     return client;
   }
 
@@ -146,7 +147,8 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   }
 
   /**
-   * Returns whether this session is {@code last}, or an earlier session that the same client device opened.
+   * Returns whether this session is {@code last}, or an earlier session that the same client device
+   * opened.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

@@ -13,20 +13,20 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * Announces a disk server's shutdown to the clients that poll for it. Each poll carries a vote, which says whether the client still needs the disk (docs/protocols/fencing.md, Planned shutdown).
+ * Announces a disk server's shutdown to the clients that poll for it. Each poll carries a vote,
+ * which says whether the client still needs the disk (docs/protocols/fencing.md, Planned shutdown).
  *
  * <p>Threading: thread-safe.
  */
 final class ShutdownAnnouncer {
   private static final System.Logger LOG = System.getLogger(ShutdownAnnouncer.class.getName());
 
-  /**
-   * How long the server delays its reply to a poll while there is no shutdown to announce.
-   */
+  /** How long the server delays its reply to a poll while there is no shutdown to announce. */
   private static final Duration POLL = Duration.ofSeconds(2);
 
   /**
-   * How long a client's vote remains valid. Votes expire because a client that has stopped polling may be on a dead host.
+   * How long a client's vote remains valid. Votes expire because a client that has stopped polling
+   * may be on a dead host.
    */
   private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
 
@@ -44,7 +44,8 @@ final class ShutdownAnnouncer {
   }
 
   /**
-   * Records a connection's vote, waits up to {@link #POLL} for a shutdown announcement, and returns whether a shutdown was announced.
+   * Records a connection's vote, waits up to {@link #POLL} for a shutdown announcement, and returns
+   * whether a shutdown was announced.
    */
   boolean poll(Object connection, Vote vote) throws InterruptedException {
     cast(connection, vote);
@@ -61,9 +62,7 @@ final class ShutdownAnnouncer {
     ballots.remove(connection);
   }
 
-  /**
-   * Returns the number of connections that are used only to poll for a shutdown announcement.
-   */
+  /** Returns the number of connections that are used only to poll for a shutdown announcement. */
   int connections() {
     return ballots.size();
   }
@@ -115,9 +114,7 @@ final class ShutdownAnnouncer {
     return Duration.ofNanos(ticker.read() - sinceNanos).compareTo(time) >= 0;
   }
 
-  /**
-   * Completes all waiting polls without announcing a shutdown.
-   */
+  /** Completes all waiting polls without announcing a shutdown. */
   void close() {
     stopping.countDown();
   }

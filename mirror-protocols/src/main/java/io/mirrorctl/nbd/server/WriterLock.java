@@ -3,7 +3,8 @@ package io.mirrorctl.nbd.server;
 import java.time.Duration;
 
 /**
- * A lock that decides whether the clients of an export may write. An export needs this lock if another user of its device may require exclusive write access.
+ * A lock that decides whether the clients of an export may write. An export needs this lock if
+ * another user of its device may require exclusive write access.
  *
  * <p>Threading: thread-safe.
  */
@@ -26,9 +27,7 @@ public interface WriterLock {
     YES,
     /** The client may only read. */
     NO,
-    /**
-     * The lock cannot currently determine whether the client may write.
-     */
+    /** The lock cannot currently determine whether the client may write. */
     UNKNOWN
   }
 

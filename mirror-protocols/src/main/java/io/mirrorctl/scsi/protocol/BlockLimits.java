@@ -3,8 +3,8 @@ package io.mirrorctl.scsi.protocol;
 /** The size limits for a single command, as reported to initiators in the Block Limits page. */
 public final class BlockLimits {
   /**
-   * The maximum number of bytes of a command that is executed in one piece. See {@code LongCommand}
-   * for larger commands.
+   * The maximum number of bytes of a command that is executed in one piece. See {@code
+   * OversizedCommandSplitter} for larger commands.
    */
   public static final int TRANSFER_BYTES = 16 << 20;
 

@@ -65,7 +65,8 @@ public final class Cdb {
   }
 
   /**
-   * Returns an unsigned field of up to eight bytes. As with {@link #u64}, an eight-byte value that is too large for a long is negative.
+   * Returns an unsigned field of up to eight bytes. As with {@link #u64}, an eight-byte value that
+   * is too large for a long is negative.
    */
   long number(int at, int length) {
     long number = 0;

@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi.protocol;
 
 /** An exception that ends a command with the status CHECK CONDITION. */
-public final class CheckCondition extends Refusal {
+public final class CheckCondition extends ScsiStatusException {
   private static final long serialVersionUID = 1L;
 
   private final transient Sense sense;

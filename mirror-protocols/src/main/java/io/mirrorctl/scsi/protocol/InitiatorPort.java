@@ -2,6 +2,7 @@ package io.mirrorctl.scsi.protocol;
 
 /**
  * A SCSI initiator port, which is the initiator's end of a path.
+ *
  * @param name the name of the initiator, such as {@code iqn.1993-08.org.debian:01:host}
  * @param isid the 48-bit identifier that distinguishes the initiator's sessions
  */

@@ -11,7 +11,8 @@ public final class Lun {
   private Lun() {}
 
   /**
-   * Decodes a logical unit number. Returns -1 if the address has a format that this target does not support.
+   * Decodes a logical unit number. Returns -1 if the address has a format that this target does not
+   * support.
    */
   public static int decode(long wire) {
     int first = (int) (wire >>> 48);

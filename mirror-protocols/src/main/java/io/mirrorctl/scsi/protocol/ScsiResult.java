@@ -19,7 +19,8 @@ public record ScsiResult(
   public static final ScsiResult GOOD = of(ScsiStatus.GOOD);
 
   /**
-   * The result of a command that was aborted through its own I_T nexus. No response is sent for such a command.
+   * The result of a command that was aborted through its own I_T nexus. No response is sent for
+   * such a command.
    */
   public static final ScsiResult UNANSWERED = of(ScsiStatus.UNANSWERED);
 

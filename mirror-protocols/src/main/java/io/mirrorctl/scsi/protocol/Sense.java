@@ -15,15 +15,14 @@ public record Sense(int key, int code, long information, int field) {
   public static final Sense NOT_READY = new Sense(0x2, 0x0400);
 
   /**
-   * The sense data for "target port in unavailable state". Another port may be able to reach the medium.
+   * The sense data for "target port in unavailable state". Another port may be able to reach the
+   * medium.
    */
   public static final Sense PORT_UNAVAILABLE = new Sense(0x2, 0x040c);
 
   public static final Sense INTERNAL_FAILURE = new Sense(0x4, 0x4400);
 
-  /**
-   * The sense data for "parameter list length error".
-   */
+  /** The sense data for "parameter list length error". */
   public static final Sense LENGTH_ERROR = new Sense(0x5, 0x1a00);
 
   public static final Sense LBA_OUT_OF_RANGE = new Sense(0x5, 0x2100);

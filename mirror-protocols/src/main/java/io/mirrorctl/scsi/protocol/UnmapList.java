@@ -62,7 +62,7 @@ public record UnmapList(List<Range> ranges) {
    * Returns the ranges of a list without checking that they lie within the unit. The result is
    * empty if the list is malformed.
    */
-  public static UnmapList named(ByteBuffer list) {
+  public static UnmapList readUnchecked(ByteBuffer list) {
     try {
       return read(list, Long.MAX_VALUE);
     } catch (CheckCondition e) {
@@ -90,7 +90,8 @@ public record UnmapList(List<Range> ranges) {
   }
 
   /**
-   * Applies an action to {@code count} of the listed blocks, starting at position {@code from}. Positions count the blocks of all ranges consecutively, in list order.
+   * Applies an action to {@code count} of the listed blocks, starting at position {@code from}.
+   * Positions count the blocks of all ranges consecutively, in list order.
    */
   public void part(long from, long count, Action action) throws IOException {
     long start = 0;

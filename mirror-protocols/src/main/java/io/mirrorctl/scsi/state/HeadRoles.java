@@ -15,7 +15,9 @@ public record HeadRoles(Optional<Integer> preferred, Optional<Master> master) {
   public static final HeadRoles NONE = new HeadRoles(Optional.empty(), Optional.empty());
 
   /**
-   * The head that is the master of a unit. A head ceases to be the master when its incarnation ends.
+   * The head that is the master of a unit. A head ceases to be the master when its incarnation
+   * ends.
+   *
    * @param group the tag of the master's port group
    * @param head the master's incarnation, as in {@link NexusSession}
    */

@@ -1,16 +1,18 @@
 package io.mirrorctl.scsi.state;
 
-import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import java.util.Optional;
 import java.util.function.LongPredicate;
 
 /**
  * The state of a logical unit on which all its heads and initiators must agree.
+ *
  * @param version a counter that increases by one with each change
  * @param identity the unit's NAA designator, which never changes
  * @param modes the current mode settings
  * @param savedModes the mode settings that apply after a reset
- * @param holds the non-persistent state, such as a RESERVE(6) reservation, which is released when its session or head ends
+ * @param holds the non-persistent state, such as a RESERVE(6) reservation, which is released when
+ *     its session or head ends
  * @param roles the roles of the heads; meaningless if there is only one head
  * @param change the change that produced this version from the previous one
  */
@@ -21,7 +23,7 @@ public record LunRecord(
     ModeSettings savedModes,
     Optional<SanitizeState> sanitizing,
     Reservations reservations,
-    SessionHolds holds,
+    SessionReservations holds,
     HeadRoles roles,
     Change change) {
 
@@ -46,7 +48,8 @@ public record LunRecord(
      */
     PREEMPT_AND_ABORT,
     /**
-     * A change of the {@link SessionHolds}, caused by RESERVE(6), RELEASE(6), PREVENT ALLOW MEDIUM REMOVAL, or the end of a session.
+     * A change of the {@link SessionReservations}, caused by RESERVE(6), RELEASE(6), PREVENT ALLOW
+     * MEDIUM REMOVAL, or the end of a session.
      */
     HOLD,
     MEDIUM,
@@ -78,23 +81,25 @@ public record LunRecord(
         ModeSettings.DEFAULT,
         Optional.empty(),
         Reservations.NONE,
-        SessionHolds.NONE,
+        SessionReservations.NONE,
         HeadRoles.NONE,
         START);
   }
 
   /**
-   * Returns the record with which a head starts when no other head is serving the unit. The result has no {@link SessionHolds} and no master, and uses the saved mode settings.
+   * Returns the record with which a head starts when no other head is serving the unit. The result
+   * has no {@link SessionReservations} and no master, and uses the saved mode settings.
    */
   public LunRecord started() {
-    return with(SessionHolds.NONE)
+    return with(SessionReservations.NONE)
         .with(savedModes, savedModes)
         .with(roles.withMaster(Optional.empty()))
         .next(START);
   }
 
   /**
-   * Returns the part of this record that must survive a restart. Versions that differ only in non-persistent state have equal results.
+   * Returns the part of this record that must survive a restart. Versions that differ only in
+   * non-persistent state have equal results.
    */
   LunRecord persistentState() {
     HeadRoles unled = roles.withMaster(Optional.empty());
@@ -105,20 +110,22 @@ public record LunRecord(
         savedModes,
         sanitizing,
         reservations,
-        SessionHolds.NONE,
+        SessionReservations.NONE,
         unled,
         START);
   }
 
   /**
-   * Returns a copy of this record without the given session's RESERVE(6) reservation and medium removal prevention.
+   * Returns a copy of this record without the given session's RESERVE(6) reservation and medium
+   * removal prevention.
    */
   public LunRecord without(NexusSession session) {
     return with(holds.without(session));
   }
 
   /**
-   * Returns a copy of this record without the {@link SessionHolds} and the master role of departed heads. The predicate matches the incarnations of those heads.
+   * Returns a copy of this record without the {@link SessionReservations} and the master role of
+   * departed heads. The predicate matches the incarnations of those heads.
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))
@@ -140,7 +147,7 @@ public record LunRecord(
         version, identity, modes, savedModes, sanitizing, now, holds, roles, change);
   }
 
-  public LunRecord with(SessionHolds now) {
+  public LunRecord with(SessionReservations now) {
     return new LunRecord(
         version, identity, modes, savedModes, sanitizing, reservations, now, roles, change);
   }
@@ -154,7 +161,7 @@ public record LunRecord(
    * Applies a transition. Returns the next version, or this record if nothing changed. A reset
    * always produces a new version.
    */
-  LunRecord changed(Change why, LunState.Transition to) throws Refusal {
+  LunRecord changed(Change why, LunState.Transition to) throws ScsiStatusException {
     LunRecord now = to.of(this);
     return why.cause() != Cause.RESET && now.equals(this) ? this : now.next(why);
   }

@@ -14,7 +14,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The encoder and decoder for a unit's record as lines of text; see docs/reference/formats.md. Equal records have equal texts. The decoder rejects any text that the encoder would not produce, so decoding never loses information.
+ * The encoder and decoder for a unit's record as lines of text; see docs/reference/formats.md.
+ * Equal records have equal texts. The decoder rejects any text that the encoder would not produce,
+ * so decoding never loses information.
  */
 public final class LunRecordCodec {
   private static final int VERSION = 1;
@@ -55,7 +57,7 @@ public final class LunRecordCodec {
                 RESERVATION,
                 held.type().code(),
                 held.holder().map(LunRecordCodec::words).orElse(ALL)));
-    SessionHolds holds = record.holds();
+    SessionReservations holds = record.holds();
     holds.reserved().ifPresent(who -> text.line(RESERVED, words(who)));
     holds.preventing().forEach(who -> text.line(PREVENTING, words(who)));
     holds.ejected().ifPresent(who -> text.line(EJECTED, words(who)));
@@ -132,7 +134,7 @@ public final class LunRecordCodec {
       throw new IOException(e.getMessage(), e);
     }
     if (!encode(record).equals(text)) {
-      throw new IOException("it is not in the format that this program writes");
+      throw new IOException("the record is not in the format that this program writes");
     }
     return record;
   }
@@ -145,7 +147,7 @@ public final class LunRecordCodec {
         modes(lines, SAVED_MODES),
         lines.optional(SANITIZING, 8, LunRecordCodec::sanitizing),
         reservations(lines),
-        new SessionHolds(
+        new SessionReservations(
             lines.optional(RESERVED, 6, LunRecordCodec::session),
             ImmutableSet.copyOf(lines.all(PREVENTING, 6, LunRecordCodec::session)),
             lines.optional(EJECTED, 6, LunRecordCodec::session)),

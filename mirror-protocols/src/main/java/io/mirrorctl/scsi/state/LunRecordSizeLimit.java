@@ -5,22 +5,23 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 
 /**
- * A check that enforces the size limit of a LUN record whose store accepts only short texts. Initiators can add any number of registrations and medium removal preventions, so these additions are refused near the limit. Space remains reserved for the items that exist only once, so that the unit can always be reserved, released, sanitized and given another master.
+ * A check that enforces the size limit of a LUN record whose store accepts only short texts.
+ * Initiators can add any number of registrations and medium removal preventions, so these additions
+ * are refused near the limit. Space remains reserved for the items that exist only once, so that
+ * the unit can always be reserved, released, sanitized and given another master.
  */
 public final class LunRecordSizeLimit {
   /**
-   * The number of bytes reserved for the items that exist only once. These items are a SANITIZE with its pattern, a persistent reservation, a RESERVE(6) reservation, an ejection, the roles, and the session that made the last change.
+   * The number of bytes reserved for the items that exist only once. These items are a SANITIZE
+   * with its pattern, a persistent reservation, a RESERVE(6) reservation, an ejection, the roles,
+   * and the session that made the last change.
    */
   private static final int RESERVE = 12 << 10;
 
-  /**
-   * The sense data for "insufficient registration resources".
-   */
+  /** The sense data for "insufficient registration resources". */
   static final Sense FOR_REGISTRATION = new Sense(0x5, 0x5504);
 
-  /**
-   * The sense data for "insufficient resources".
-   */
+  /** The sense data for "insufficient resources". */
   private static final Sense FOR_HOLD = new Sense(0x5, 0x5503);
 
   private LunRecordSizeLimit() {}

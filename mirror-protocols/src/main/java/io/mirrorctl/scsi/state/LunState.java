@@ -1,8 +1,8 @@
 package io.mirrorctl.scsi.state;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
 import java.io.Closeable;
@@ -17,24 +17,27 @@ import java.util.function.LongPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The interface through which SCSI commands read and change a unit's {@link LunRecord}. While a command is admitted, the record does not change on any head. The {@link LunGate} coordinates with the other heads; a standalone node uses the {@link SingleHeadGate}.
+ * The interface through which SCSI commands read and change a unit's {@link LunRecord}. While a
+ * command is admitted, the record does not change on any head. The {@link LunGate} coordinates with
+ * the other heads; a standalone node uses the {@link SingleHeadLunGate}.
  *
- * <p>Threading: safe to call from any thread. An admitted command must neither change the record nor wait for an initiator.
+ * <p>Threading: safe to call from any thread. An admitted command must neither change the record
+ * nor wait for an initiator.
  */
 public class LunState implements Closeable {
   /** The reason with which a unit is refused while {@link #isLost} is true. */
-  public static final String LOST = "its record is lost, and with it what initiators had reserved";
+  public static final String LOST =
+      "its record is lost, including the reservations of the initiators";
 
   private static final System.Logger LOG = System.getLogger(LunState.class.getName());
 
   /**
-   * How long a command may wait before its initiator receives BUSY. The time is shorter than the initiator's own command timeout.
+   * How long a command may wait before its initiator receives BUSY. The time is shorter than the
+   * initiator's own command timeout.
    */
   private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
-  /**
-   * The polling interval for changes that come with no notification.
-   */
+  /** The polling interval for changes that come with no notification. */
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   private static final String HELD_ELSEWHERE =
@@ -43,8 +46,8 @@ public class LunState implements Closeable {
   private static final String OTHER_CHANGE = "another change to it is still in progress";
   private static final String OVER = "this node no longer serves it";
 
-  private final LunRecordCopy copy;
-  private final CommandGate commands;
+  private final LunRecordReplica copy;
+  private final CommandQuiesceGate commands;
   private final LunGate gate;
   private final boolean isAlone;
   private final Env env;
@@ -52,11 +55,11 @@ public class LunState implements Closeable {
   /** A pure function that computes the new record from the current one. */
   @FunctionalInterface
   public interface Transition {
-    LunRecord of(LunRecord record) throws Refusal;
+    LunRecord of(LunRecord record) throws ScsiStatusException;
   }
 
   /** Creates the state over a gate that has not been started yet. */
-  protected LunState(LunRecordCopy copy, LunGate gate) {
+  protected LunState(LunRecordReplica copy, LunGate gate) {
     this.copy = copy;
     this.commands = copy.commands();
     this.gate = gate;
@@ -71,14 +74,16 @@ public class LunState implements Closeable {
    * @throws IOException if the store has a record that cannot be used, or cannot save a record
    */
   public static LunState open(LunStore store, long identity, Env env) throws IOException {
-    var copy = new LunRecordCopy(store, identity, env);
-    return open(copy, new SingleHeadGate(copy));
+    var copy = new LunRecordReplica(store, identity, env);
+    return open(copy, new SingleHeadLunGate(copy));
   }
 
   /**
-   * Opens the state of a unit, so that this head starts serving the unit. The first head uses the stored record, without the non-persistent state of the previous head. See {@link LunGate#begin}.
+   * Opens the state of a unit, so that this head starts serving the unit. The first head uses the
+   * stored record, without the non-persistent state of the previous head. See {@link
+   * LunGate#begin}.
    */
-  public static LunState open(LunRecordCopy copy, LunGate gate) throws IOException {
+  public static LunState open(LunRecordReplica copy, LunGate gate) throws IOException {
     var state = new LunState(copy, gate);
     boolean open = false;
     try {
@@ -98,14 +103,16 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Returns whether this head admits commands, either immediately or once a change of the record has finished. The result says nothing about the other heads.
+   * Returns whether this head admits commands, either immediately or once a change of the record
+   * has finished. The result says nothing about the other heads.
    */
   public boolean isServed() {
     return copy.isKnown() && !copy.isStopped();
   }
 
   /**
-   * Returns whether the LUN record, which includes the initiators' reservations, is lost. No initiator can read or write while the record is lost.
+   * Returns whether the LUN record, which includes the initiators' reservations, is lost. No
+   * initiator can read or write while the record is lost.
    */
   public boolean isLost() {
     return copy.isLost();
@@ -135,7 +142,9 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Returns the record for an admitted command. If this head may not serve the unit, cancels the admission and returns null. A sole head skips this check, because its medium refuses commands once the unit is closed.
+   * Returns the record for an admitted command. If this head may not serve the unit, cancels the
+   * admission and returns null. A sole head skips this check, because its medium refuses commands
+   * once the unit is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
@@ -148,14 +157,14 @@ public class LunState implements Closeable {
   /**
    * Admits a command once the record is not being changed.
    *
-   * @throws Refusal BUSY if the wait takes too long
+   * @throws ScsiStatusException BUSY if the wait takes too long
    */
-  public LunRecord enter() throws Refusal, InterruptedException {
+  public LunRecord enter() throws ScsiStatusException, InterruptedException {
     LunRecord now = tryEnter();
     return now == null ? enter(env.ticker().read() + BUSY_TIMEOUT_NANOS) : now;
   }
 
-  private LunRecord enter(long deadline) throws Refusal, InterruptedException {
+  private LunRecord enter(long deadline) throws ScsiStatusException, InterruptedException {
     while (!copy.isStopped() && commands.enter(deadline)) {
       LunRecord now = recordOrLeave();
       if (now != null) {
@@ -178,12 +187,19 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable, and no head still has device I/O in flight for a command that was admitted under an older record. The effects of the listeners are visible to all commands that are admitted later.
-   * @param to computes the next version from the current record while nothing else runs; an equal result changes nothing, except for a reset
+   * Changes the LUN record. When this method returns, the new record is durable, and no head still
+   * has device I/O in flight for a command that was admitted under an older record. The effects of
+   * the listeners are visible to all commands that are admitted later.
+   *
+   * @param to computes the next version from the current record while nothing else runs; an equal
+   *     result changes nothing, except for a reset
    * @return the current record
-   * @throws Refusal if the transition throws it, or BUSY if the device does not complete its commands; nothing has changed in these cases. The refusal may also come from {@link LunGate#failed}.
+   * @throws ScsiStatusException if the transition throws it, or BUSY if the device does not
+   *     complete its commands; nothing has changed in these cases. The refusal may also come from
+   *     {@link LunGate#failed}.
    */
-  public LunRecord change(Change why, Transition to) throws Refusal, InterruptedException {
+  public LunRecord change(Change why, Transition to)
+      throws ScsiStatusException, InterruptedException {
     long deadline = env.ticker().read() + BUSY_TIMEOUT_NANOS;
     LunRecord seen = enter();
     try {
@@ -211,7 +227,7 @@ public class LunState implements Closeable {
   }
 
   private LunRecord changeInTurn(Change why, Transition to, long deadline)
-      throws Refusal, InterruptedException, IOException {
+      throws ScsiStatusException, InterruptedException, IOException {
     if (!gate.takeTurn(deadline)) {
       throw busy(OTHER_CHANGE);
     }
@@ -243,7 +259,7 @@ public class LunState implements Closeable {
         } else {
           obstacle = "the takeover from a dead node is not complete yet";
         }
-        if (!isSettledBy(deadline)) {
+        if (!awaitTakeover(deadline)) {
           break;
         }
       }
@@ -257,7 +273,7 @@ public class LunState implements Closeable {
    * Waits until the takeover from dead nodes is complete. Returns false once the deadline has
    * passed.
    */
-  private boolean isSettledBy(long deadline) throws InterruptedException, IOException {
+  private boolean awaitTakeover(long deadline) throws InterruptedException, IOException {
     while (!gate.isSettled() && !isPast(deadline)) {
       env.sleep(POLL_INTERVAL);
     }
@@ -268,13 +284,17 @@ public class LunState implements Closeable {
     return env.ticker().read() - deadline >= 0;
   }
 
-  private static Refusal busy(String why) {
-    return new Refusal(ScsiStatus.BUSY, why);
+  private static ScsiStatusException busy(String why) {
+    return new ScsiStatusException(ScsiStatus.BUSY, why);
   }
 
   /**
-   * Handles the end of a session whose commands have ended. The session's {@link SessionHolds} are released as soon as the record can be changed. This method does not block and cannot fail.
-   * @return a future that completes when the session's state is released or the unit is no longer served
+   * Handles the end of a session whose commands have ended. The session's {@link
+   * SessionReservations} are released as soon as the record can be changed. This method does not
+   * block and cannot fail.
+   *
+   * @return a future that completes when the session's state is released or the unit is no longer
+   *     served
    */
   public CompletableFuture<Void> ended(NexusSession session) {
     var why = new Change(Cause.HOLD, Optional.of(session));
@@ -290,9 +310,7 @@ public class LunState implements Closeable {
     return CompletableFuture.completedFuture(null);
   }
 
-  /**
-   * Releases the {@link SessionHolds} of the sessions on departed heads.
-   */
+  /** Releases the {@link SessionReservations} of the sessions on departed heads. */
   private void freeForHeads(LongPredicate gone) {
     LunRecord seen = record();
     if (!seen.withoutHeads(gone).equals(seen)) {
@@ -307,7 +325,7 @@ public class LunState implements Closeable {
       try {
         var _ = change(why, to);
         return;
-      } catch (Refusal e) {
+      } catch (ScsiStatusException e) {
         LOG.log(Level.DEBUG, "{0} will be retried: {1}", why, e.getMessage());
       } catch (InterruptedException e) {
         return; // The process is exiting.
@@ -317,19 +335,22 @@ public class LunState implements Closeable {
 
   /**
    * Replaces a lost LUN record on all heads with a new record that has no reservations.
+   *
    * @throws IOException if the record cannot be replaced now; the message gives the reason
    */
   public void renew() throws IOException {
     gate.renew();
   }
 
-  /** Rewrites the record if the store has lost it; see {@link LunRecordCopy#restore}. */
+  /** Rewrites the record if the store has lost it; see {@link LunRecordReplica#restore}. */
   public boolean restore() throws IOException {
     return copy.restore();
   }
 
   /**
-   * Adopts a newer record that was found on the array's disks. This method applies only to a unit with one head. No initiator has read or written under the old record, because the array was not available.
+   * Adopts a newer record that was found on the array's disks. This method applies only to a unit
+   * with one head. No initiator has read or written under the old record, because the array was not
+   * available.
    */
   public void adoptNewer(LunRecord newer) throws IOException {
     copy.continueWith(newer);

@@ -5,8 +5,8 @@ import static java.util.stream.Collectors.groupingBy;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.Reservations.Held;
@@ -67,12 +67,12 @@ public record RegistrationRequest(
   }
 
   /** Returns the reservations that result from this request. */
-  public Reservations apply(Reservations now) throws Refusal {
+  public Reservations apply(Reservations now) throws ScsiStatusException {
     @Nullable Long own = now.keys().get(who);
     boolean ignoresKey = action == Action.REGISTER_AND_IGNORE_EXISTING_KEY;
     boolean registers = ignoresKey || action == Action.REGISTER;
     if (own == null ? !registers || (key != 0 && !ignoresKey) : key != own && !ignoresKey) {
-      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+      throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
     return switch (action) {
       case REGISTER, REGISTER_AND_IGNORE_EXISTING_KEY -> register(now);
@@ -83,11 +83,11 @@ public record RegistrationRequest(
     };
   }
 
-  private Reservations register(Reservations now) throws Refusal {
+  private Reservations register(Reservations now) throws ScsiStatusException {
     Map<Registrant, Long> keys = new LinkedHashMap<>(now.keys());
     for (Registrant other : others) {
       if (action == Action.REGISTER && keys.getOrDefault(other, key) != key) {
-        throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+        throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
       }
       put(keys, other);
     }
@@ -112,7 +112,8 @@ public record RegistrationRequest(
         .ifPresent(most ->
             LOG.log(
                 Level.WARNING,
-                "a LUN accepts no more registrations: it has {0}, and {1} of them" + " belong to {2}; a registered host can remove them with CLEAR",
+                "a LUN accepts no more registrations: it has {0}, and {1} of them"
+                    + " belong to {2}; a registered host can remove them with CLEAR",
                 Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));
@@ -126,7 +127,7 @@ public record RegistrationRequest(
     }
   }
 
-  private Reservations reserve(Reservations now) throws Refusal {
+  private Reservations reserve(Reservations now) throws ScsiStatusException {
     Held wanted = held();
     if (now.held().isEmpty()) {
       return now.with(Optional.of(wanted));
@@ -134,7 +135,7 @@ public record RegistrationRequest(
     if (now.held().get().equals(wanted)) {
       return now;
     }
-    throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+    throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
   }
 
   private Reservations release(Reservations now) throws CheckCondition {
@@ -147,13 +148,13 @@ public record RegistrationRequest(
     return now.with(Optional.empty());
   }
 
-  private Reservations preempt(Reservations now) throws Refusal {
+  private Reservations preempt(Reservations now) throws ScsiStatusException {
     boolean heldByAll = now.held().isPresent() && now.held().get().type().heldByAll();
     if (actionKey == 0 && !heldByAll) {
       throw new CheckCondition(Sense.inParameters(ACTION_KEY_AT));
     }
     if (actionKey != 0 && !now.keys().containsValue(actionKey)) {
-      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+      throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }
     boolean takes =
         heldByAll

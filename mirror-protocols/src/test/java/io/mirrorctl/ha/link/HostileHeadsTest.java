@@ -8,7 +8,7 @@ import static org.awaitility.Awaitility.await;
 import com.google.common.base.Ticker;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.nbd.Certificates;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
@@ -93,7 +93,7 @@ class HostileHeadsTest {
 
   private static LinkHandshake handshake(Transport transport) {
     ByteBuffer memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    return new LinkHandshake(transport, new ConnectionInput(transport, memory));
+    return new LinkHandshake(transport, new ConnectionInputBuffer(transport, memory));
   }
 
   /**
@@ -131,7 +131,7 @@ class HostileHeadsTest {
           Transport transport = dialWithCertificate();
           try {
             assertThatThrownBy(() -> handshake(transport).agree(true, other, expected))
-                .hasMessage("the other head says that " + why);
+                .hasMessage("the other head reports that " + why);
           } finally {
             transport.abort();
           }
@@ -154,7 +154,9 @@ class HostileHeadsTest {
 
       assertThatThrownBy(socket::startHandshake).hasMessageContaining("protocol_version");
     }
-    await().untilAsserted(() -> assertThat(head.trouble()).startsWith("the peer does not support TLS 1.3"));
+    await()
+        .untilAsserted(
+            () -> assertThat(head.trouble()).startsWith("the peer does not support TLS 1.3"));
     assertThat(head.events).isEmpty();
   }
 
@@ -172,7 +174,8 @@ class HostileHeadsTest {
         assertThatThrownBy(socket::startHandshake).isInstanceOf(SSLException.class);
       }
       await()
-          .untilAsserted(() -> assertThat(dials.trouble()).startsWith("the peer does not support TLS 1.3"));
+          .untilAsserted(
+              () -> assertThat(dials.trouble()).startsWith("the peer does not support TLS 1.3"));
       assertThat(dials.events).isEmpty();
     }
   }
@@ -182,8 +185,8 @@ class HostileHeadsTest {
   void eachThingInWhichHeadsDifferIsRefusedByName() throws IOException {
     Hello expected = Hello.of(TestHead.peer(2), TestHead.TERMS);
     Hello right = Hello.of(TestHead.peer(1), TestHead.TERMS);
-    for (Record terms : LinkTermsTest.terms().toList()) {
-      Hello other = Hello.of(TestHead.peer(1), (LinkTerms) terms);
+    for (Record terms : LinkCompatibilitySettingsTest.terms().toList()) {
+      Hello other = Hello.of(TestHead.peer(1), (LinkCompatibilitySettings) terms);
       String why = "the heads differ in " + right.firstDifference(other).orElseThrow();
       assertRefused(other, expected, why);
     }

@@ -5,7 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -66,7 +66,7 @@ class InterlinkFlapsTest {
     long idle = AlignedBuffers.shared().idleBytes();
     long before = sockets();
     List<WeakReference<LinkSession>> sessions = new ArrayList<>();
-    try (var commands = new BusyProxies(dir);
+    try (var commands = new ProxyLoadGenerator(dir);
         var first = new TestHead(1, certificates, commands.first);
         var second = new TestHead(2, certificates, commands.second);
         var wire = new TcpProxy(second.link.address().toString())) {
@@ -120,13 +120,13 @@ class InterlinkFlapsTest {
 
   private static void flap(
       TestHead first, TestHead second, TcpProxy wire, List<WeakReference<LinkSession>> sessions) {
-    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
+    Queue<LinkRequestResult> ended = new ConcurrentLinkedQueue<>();
     LinkSession here = first.connected();
     LinkSession there = second.connected();
     sessions.add(new WeakReference<>(here));
     sessions.add(new WeakReference<>(there));
-    BufferLoan full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
-    BufferLoan empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
+    RemoteBufferHandle full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
+    RemoteBufferHandle empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
     int begun = 0;
     for (int i = 0; i < 10; i++) {
       begun += begins(here.pull(full.place(), ByteBuffer.allocate(LENGTH), ended::add));
@@ -144,8 +144,8 @@ class InterlinkFlapsTest {
     return head.session == null && head.events.getLast().equals("down");
   }
 
-  private static int begins(LinkResult answer) {
-    return answer == LinkResult.WAIT ? 1 : 0;
+  private static int begins(LinkRequestResult answer) {
+    return answer == LinkRequestResult.WAIT ? 1 : 0;
   }
 
   private static long sockets() throws IOException {

@@ -3,14 +3,14 @@ package io.mirrorctl.ha.link;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.ha.link.BufferLoan.Access;
-import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
@@ -89,10 +89,10 @@ class InterlinkFuzzTest {
         new LinkSession(
             Env.system(),
             transport,
-            new ConnectionInput(transport, memory),
+            new ConnectionInputBuffer(transport, memory),
             TestHead.peer(2),
             new Told(told),
-            Moment.now(ticker, InstantSource.system()),
+            DualClockTimestamp.now(ticker, InstantSource.system()),
             true);
     ByteBuffer read = ByteBuffer.allocate(LENGTH);
     assertThat(session.lend(read, Access.READ)).isNotNull();

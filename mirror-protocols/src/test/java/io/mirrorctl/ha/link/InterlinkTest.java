@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.BufferLoan.Access;
-import io.mirrorctl.ha.link.BufferLoan.Region;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -85,22 +85,23 @@ class InterlinkTest {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocateDirect(1 << 20);
-    BufferLoan loan = there.lend(room, Access.WRITE);
+    RemoteBufferHandle loan = there.lend(room, Access.WRITE);
     byte[] data = bytes(1 << 20);
-    var ended = new ConcurrentLinkedQueue<LinkResult>();
+    var ended = new ConcurrentLinkedQueue<LinkRequestResult>();
 
     assertThat(here.push(ByteBuffer.wrap(data), loan.place(), ended::add))
-        .isEqualTo(LinkResult.WAIT);
+        .isEqualTo(LinkRequestResult.WAIT);
     for (int i = 0; i < 500; i++) {
       byte content = (byte) i;
-      assertThat(here.send(i, message -> message.put(content))).isEqualTo(LinkResult.SUCCESS);
+      assertThat(here.send(i, message -> message.put(content)))
+          .isEqualTo(LinkRequestResult.SUCCESS);
     }
 
     await().until(() -> second.events.size() == 501 && !ended.isEmpty());
     assertThat(second.events.subList(1, 501))
         .isEqualTo(
             IntStream.range(0, 500).mapToObj(i -> "message %d %d".formatted(i, (byte) i)).toList());
-    assertThat(ended).containsExactly(LinkResult.SUCCESS);
+    assertThat(ended).containsExactly(LinkRequestResult.SUCCESS);
     assertThat(room).isEqualTo(ByteBuffer.wrap(data));
   }
 
@@ -112,12 +113,13 @@ class InterlinkTest {
     LinkSession here = first.connected();
     for (int i = 1; i <= 3; i++) {
       int number = i;
-      assertThat(here.send(i, message -> message.put((byte) number))).isEqualTo(LinkResult.SUCCESS);
+      assertThat(here.send(i, message -> message.put((byte) number)))
+          .isEqualTo(LinkRequestResult.SUCCESS);
       await().until(() -> second.receivedCount(number) == 1);
     }
 
     disk.countDown();
-    assertThat(here.send(4, message -> message.put((byte) 4))).isEqualTo(LinkResult.SUCCESS);
+    assertThat(here.send(4, message -> message.put((byte) 4))).isEqualTo(LinkRequestResult.SUCCESS);
     await().until(() -> second.receivedCount(4) == 1);
     assertThat(second.events).hasSize(5).doesNotContain("down");
   }
@@ -135,9 +137,9 @@ class InterlinkTest {
           }
         };
     LinkSession here = first.connected();
-    assertThat(here.send(1, _ -> {})).isEqualTo(LinkResult.SUCCESS);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkRequestResult.SUCCESS);
     await().untilTrue(isHeld);
-    assertThat(here.send(2, _ -> {})).isEqualTo(LinkResult.SUCCESS);
+    assertThat(here.send(2, _ -> {})).isEqualTo(LinkRequestResult.SUCCESS);
     await().until(() -> second.receivedCount(0) == 2); // Another thread has read the message.
 
     disk.countDown();
@@ -167,7 +169,7 @@ class InterlinkTest {
     for (int i = 1; i <= 10; i++) {
       int sent = i;
       assertThat(here.sendInline(i, message -> message.put((byte) 7), data, () -> {}))
-          .isEqualTo(LinkResult.SUCCESS);
+          .isEqualTo(LinkRequestResult.SUCCESS);
       await().until(() -> held.get() == sent);
     }
 
@@ -184,8 +186,8 @@ class InterlinkTest {
     for (int length : new int[] {1, 511, 65_535, 65_536, 65_537, 3 * 65_536 + 9}) {
       byte[] data = bytes(length);
       ByteBuffer room = ByteBuffer.allocate(length + 10).position(3);
-      var ended = new ConcurrentLinkedQueue<LinkResult>();
-      BufferLoan source = there.lend(ByteBuffer.wrap(data), Access.READ);
+      var ended = new ConcurrentLinkedQueue<LinkRequestResult>();
+      RemoteBufferHandle source = there.lend(ByteBuffer.wrap(data), Access.READ);
 
       here.pull(source.place(), room.slice(3, length), ended::add);
       await().until(() -> !ended.isEmpty());
@@ -193,12 +195,12 @@ class InterlinkTest {
       assertThat(room.get(2) + room.get(length + 3)).isZero();
 
       ByteBuffer back = ByteBuffer.allocate(length + 10);
-      BufferLoan target = there.lend(back, Access.WRITE);
+      RemoteBufferHandle target = there.lend(back, Access.WRITE);
       here.push(ByteBuffer.wrap(data), target.place().part(5, length), ended::add);
       await().until(() -> ended.size() == 2);
       assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
       assertThat(back.getInt(0) + back.getInt(length + 6)).isZero();
-      assertThat(ended).containsOnly(LinkResult.SUCCESS);
+      assertThat(ended).containsOnly(LinkRequestResult.SUCCESS);
       source.end();
       target.end();
     }
@@ -210,27 +212,27 @@ class InterlinkTest {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocate(1000);
-    BufferLoan read = there.lend(room, Access.READ);
-    BufferLoan written = there.lend(room, Access.WRITE);
+    RemoteBufferHandle read = there.lend(room, Access.READ);
+    RemoteBufferHandle written = there.lend(room, Access.WRITE);
     read.end();
     written.end();
     ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
-    List<BufferLoan> others = new ArrayList<>();
+    List<RemoteBufferHandle> others = new ArrayList<>();
     for (int i = 0; i < LinkSession.BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
     }
-    var ended = new ConcurrentLinkedQueue<LinkResult>();
+    var ended = new ConcurrentLinkedQueue<LinkRequestResult>();
 
     here.push(ByteBuffer.wrap(bytes(1000)), written.place(), ended::add);
     here.pull(read.place(), ByteBuffer.allocate(1000), ended::add);
 
     await().until(() -> ended.size() == 2);
-    assertThat(ended).containsOnly(LinkResult.ERROR);
+    assertThat(ended).containsOnly(LinkRequestResult.ERROR);
     assertThat(room).isEqualTo(ByteBuffer.allocate(1000));
     assertThat(next).isEqualTo(ByteBuffer.allocate(1000));
     assertThat(there.lend(room, Access.READ)).isNull();
-    assertThat(there.push(room, written.place(), ended::add)).isEqualTo(LinkResult.BUSY);
-    others.forEach(BufferLoan::end);
+    assertThat(there.push(room, written.place(), ended::add)).isEqualTo(LinkRequestResult.BUSY);
+    others.forEach(RemoteBufferHandle::end);
   }
 
   @Test
@@ -238,15 +240,16 @@ class InterlinkTest {
     LinkSession here = first.connected();
     var place = new Region(0, 1, 0, 100);
 
-    assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {})).isEqualTo(LinkResult.INVALID);
+    assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {}))
+        .isEqualTo(LinkRequestResult.INVALID);
     assertThat(here.pull(new Region(0, 1, 0, 0), ByteBuffer.allocate(0), _ -> {}))
-        .isEqualTo(LinkResult.INVALID);
+        .isEqualTo(LinkRequestResult.INVALID);
   }
 
   @Test
   void aHeadThatReachesForWhatItWasNotLentIsDisconnected() {
-    var ended = new ConcurrentLinkedQueue<LinkResult>();
-    BufferLoan loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
+    var ended = new ConcurrentLinkedQueue<LinkRequestResult>();
+    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
     Region lent = loan.place();
 
     for (Region wrong :
@@ -261,7 +264,7 @@ class InterlinkTest {
       lent = second.connected().lend(ByteBuffer.allocate(100), Access.READ).place();
     }
 
-    assertThat(ended).hasSize(4).containsOnly(LinkResult.DISCONNECTED);
+    assertThat(ended).hasSize(4).containsOnly(LinkRequestResult.DISCONNECTED);
   }
 
   @Test
@@ -269,12 +272,12 @@ class InterlinkTest {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer source = ByteBuffer.allocate(8 << 20);
-    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
+    Queue<LinkRequestResult> ended = new ConcurrentLinkedQueue<>();
     List<Integer> endedAtDown = new ArrayList<>();
     int begun = 0;
     for (int i = 0; i < 50; i++) {
-      BufferLoan loan = there.lend(source, Access.READ);
-      LinkResult answer =
+      RemoteBufferHandle loan = there.lend(source, Access.READ);
+      LinkRequestResult answer =
           here.pull(
               loan.place(),
               ByteBuffer.allocate(8 << 20),
@@ -282,17 +285,17 @@ class InterlinkTest {
                 ended.add(how);
                 endedAtDown.add(first.events.indexOf("down"));
               });
-      begun += answer == LinkResult.WAIT ? 1 : 0;
+      begun += answer == LinkRequestResult.WAIT ? 1 : 0;
     }
 
     wire.cut();
 
     await().until(() -> first.events.contains("down"));
-    assertThat(ended).hasSize(begun).contains(LinkResult.DISCONNECTED);
+    assertThat(ended).hasSize(begun).contains(LinkRequestResult.DISCONNECTED);
     assertThat(endedAtDown).containsOnly(-1);
-    assertThat(here.send(1, _ -> {})).isEqualTo(LinkResult.DISCONNECTED);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkRequestResult.DISCONNECTED);
     assertThat(here.push(ByteBuffer.allocate(1), new Region(0, 1, 0, 1), ended::add))
-        .isEqualTo(LinkResult.DISCONNECTED);
+        .isEqualTo(LinkRequestResult.DISCONNECTED);
     assertThat(ended).hasSize(begun);
     wire.restore();
     assertThat(first.connected()).isNotEqualTo(here);
@@ -301,13 +304,13 @@ class InterlinkTest {
   @Test
   void aSilentLinkIsDownAndComesBack() {
     LinkSession before = first.connected();
-    BufferLoan loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
-    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
+    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    Queue<LinkRequestResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.
     before.push(ByteBuffer.allocate(32 << 20), loan.place(), ended::add);
     await().until(() -> first.events.contains("down") && second.events.contains("down"));
-    assertThat(ended).containsExactly(LinkResult.DISCONNECTED);
+    assertThat(ended).containsExactly(LinkRequestResult.DISCONNECTED);
     await().untilAsserted(() -> assertThat(first.trouble()).startsWith("no answer for "));
     wire.restore();
 
@@ -339,7 +342,9 @@ class InterlinkTest {
 
     first.link.close();
 
-    await().untilAsserted(() -> assertThat(second.trouble()).isEqualTo("closed by the other head"));
+    await()
+        .untilAsserted(
+            () -> assertThat(second.trouble()).isEqualTo("the other head closed the connection"));
     assertThat(first.events).containsExactly("up", "down");
     await().untilAsserted(() -> assertThat(second.events).containsExactly("up", "down"));
   }

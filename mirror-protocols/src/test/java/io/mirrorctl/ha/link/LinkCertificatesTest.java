@@ -105,7 +105,8 @@ class LinkCertificatesTest {
       await()
           .untilAsserted(() ->
               assertThat(first.trouble())
-                  .isEqualTo("the peer's certificate was issued for [n2], but the other head is n3"));
+                  .isEqualTo(
+                      "the peer's certificate was issued for [n2], but the other head is n3"));
       assertThat(first.events).isEmpty();
       assertThat(second.events).isEmpty();
     }

@@ -5,14 +5,14 @@ import java.io.IOException;
 import java.util.function.BiFunction;
 
 /**
- * Runs a {@link ProxyWorld} with the classes of its own class loader, and returns the violation, if
- * any.
+ * Runs a {@link ProxySimulation} with the classes of its own class loader, and returns the
+ * violation, if any.
  */
 public final class ProxySimulationRun implements BiFunction<String, Long, String> {
   @Override
   public String apply(String profile, Long seed) {
     try {
-      new ProxyWorld(seed).run();
+      new ProxySimulation(seed).run();
       return null;
     } catch (AssertionError e) {
       return Throwables.getRootCause(e).getMessage();

@@ -10,8 +10,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Runs the {@link ProxyWorld} simulation with many seeds. {@code -Dproxy.seed=NUMBER} runs only one
- * seed.
+ * Runs the {@link ProxySimulation} simulation with many seeds. {@code -Dproxy.seed=NUMBER} runs
+ * only one seed.
  */
 class ProxySimulationTest {
   private static final int LIVES = Integer.getInteger("proxy.lives", 5);
@@ -20,7 +20,7 @@ class ProxySimulationTest {
   void noOldWriteOverwritesANewerOneWhateverHappensToTheInterlink() throws IOException {
     Long one = Long.getLong("proxy.seed");
     for (long seed = 0; seed < LIVES; seed++) {
-      new ProxyWorld(one == null ? seed : one).run();
+      new ProxySimulation(one == null ? seed : one).run();
     }
   }
 
@@ -28,25 +28,25 @@ class ProxySimulationTest {
   @Test
   void noOldWriteOverwritesANewerOneInThousandsOfRuns() throws IOException {
     for (long seed = 1000; seed < 4000; seed++) {
-      new ProxyWorld(seed).run();
+      new ProxySimulation(seed).run();
     }
   }
 
   static List<PlantedBug> bugs() {
     return List.of(
         PlantedBug.of(
-            "the master does not count how old the other head's word is",
-            "ha/ReceivedCommands",
+            "the master ignores the age of the ping that a forwarded command refers to",
+            "ha/ForwardedCommandExecutor",
             "long since = link.nanosSince(ping);",
             "long since = 0;"),
         PlantedBug.of(
-            "the other head does not wait until the master cannot begin any more",
-            "ha/ForwardedCommands",
+            "the forwarding head does not wait for the master's deadline to expire",
+            "ha/ForwardedCommandSender",
             "long left = until - env.ticker().read(); left > 0;",
             "long left = 0; left > 0;"),
         PlantedBug.of(
-            "the master begins what has waited for too long",
-            "ha/ReceivedCommands",
+            "the master starts a forwarded command that has waited past its deadline",
+            "ha/ForwardedCommandExecutor",
             "(begun || mayWaitFor() > 0)",
             "(begun || countsFor() > 0)"));
   }

@@ -1,11 +1,11 @@
 package io.mirrorctl.ha.link;
 
+import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.Endpoint;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -67,10 +67,10 @@ public final class SimulatedLink {
       }
       var memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
       var peer = new LinkPeer(other.group, other.node.name(), other.incarnation, NOWHERE);
-      var now = Moment.now(env.ticker(), env.wallClock());
+      var now = DualClockTimestamp.now(env.ticker(), env.wallClock());
       var session =
           new LinkSession(
-              env, wire, new ConnectionInput(wire, memory), peer, head.proxy, now, true);
+              env, wire, new ConnectionInputBuffer(wire, memory), peer, head.proxy, now, true);
       var looks =
           env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
       session.run();

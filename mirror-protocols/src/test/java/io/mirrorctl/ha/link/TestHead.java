@@ -31,17 +31,19 @@ import org.jspecify.annotations.Nullable;
 public final class TestHead implements LinkView, LinkListener, Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
-  static final LinkTerms TERMS =
-      new LinkTerms(
+  static final LinkCompatibilitySettings TERMS =
+      new LinkCompatibilitySettings(
           new UUID(1, 2),
           ImmutableSortedSet.of(TARGET),
           "proxy",
           "transfer",
           Duration.ofSeconds(9),
           Duration.ofSeconds(1),
-          ImmutableList.of(new LinkTerms.Unit(TARGET, 0, 0x3123L, 1 << 20, 512, 4096, "thin")),
           ImmutableList.of(
-              new LinkTerms.Port(1, "10.0.0.1:3260"), new LinkTerms.Port(2, "10.0.0.2:3260")));
+              new LinkCompatibilitySettings.Unit(TARGET, 0, 0x3123L, 1 << 20, 512, 4096, "thin")),
+          ImmutableList.of(
+              new LinkCompatibilitySettings.Port(1, "10.0.0.1:3260"),
+              new LinkCompatibilitySettings.Port(2, "10.0.0.2:3260")));
 
   final ThreadPoolExecutor threads = (ThreadPoolExecutor) Executors.newCachedThreadPool();
   final Interlink link;
@@ -49,7 +51,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   /** The recorded events: {@code up}, {@code down}, and messages by number and first byte. */
   final List<String> events = new CopyOnWriteArrayList<>();
 
-  volatile LinkTerms terms = TERMS;
+  volatile LinkCompatibilitySettings terms = TERMS;
   volatile Optional<LinkPeer> other = Optional.empty();
   volatile @Nullable LinkSession session;
 
@@ -173,7 +175,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   @Override
-  public LinkTerms terms() {
+  public LinkCompatibilitySettings terms() {
     return terms;
   }
 

@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.fuzz.Mutation;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
@@ -48,17 +48,17 @@ class ClientHandshakeTest {
     server.close();
   }
 
-  private ServerExport negotiate(byte[] recording) throws IOException {
+  private NegotiatedExport negotiate(byte[] recording) throws IOException {
     return negotiate(recording, server.uri());
   }
 
-  private ServerExport negotiate(byte[] recording, NbdUri uri) throws IOException {
+  private NegotiatedExport negotiate(byte[] recording, NbdUri uri) throws IOException {
     server.says(recording);
     Deadline deadline = Deadline.in(Duration.ofSeconds(20), StallTolerantClock.env().ticker());
     ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
     try {
       return new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
-          .negotiate(new DiskClient.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
+          .negotiate(new DiskClientIdentity.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
     } finally {
       socket.abort();
     }
@@ -126,7 +126,7 @@ class ClientHandshakeTest {
   void allFeaturesOfAModernServerAreUsed() throws Exception {
     assertThat(negotiate(complete()))
         .isEqualTo(
-            new ServerExport(
+            new NegotiatedExport(
                 SIZE,
                 FLAGS,
                 new BlockSizes(4096, 65_536, 8 << 20),
@@ -150,10 +150,10 @@ class ClientHandshakeTest {
     byte[] padded = java.util.Arrays.copyOf(recording, recording.length + 124);
     assertThat(negotiate(padded))
         .isEqualTo(
-            new ServerExport(
+            new NegotiatedExport(
                 SIZE,
                 Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH,
-                ServerExport.DEFAULT_SIZES,
+                NegotiatedExport.DEFAULT_SIZES,
                 false,
                 OptionalInt.empty(),
                 "",
@@ -294,11 +294,12 @@ class ClientHandshakeTest {
 
   @Test
   void blockSizesAreNormalized() throws Exception {
-    assertThat(ServerExport.sizesFor(1, 4096, -1)).isEqualTo(new BlockSizes(512, 4096, 32 << 20));
-    assertThat(ServerExport.sizesFor(4096, 4096, 1 << 20))
+    assertThat(NegotiatedExport.sizesFor(1, 4096, -1))
+        .isEqualTo(new BlockSizes(512, 4096, 32 << 20));
+    assertThat(NegotiatedExport.sizesFor(4096, 4096, 1 << 20))
         .isEqualTo(new BlockSizes(4096, 4096, 1 << 20));
-    assertThat(ServerExport.sizesFor(1, 1, 1025)).isEqualTo(new BlockSizes(512, 512, 1024));
-    assertThat(ServerExport.sizesFor(512, 1 << 30, -1))
+    assertThat(NegotiatedExport.sizesFor(1, 1, 1025)).isEqualTo(new BlockSizes(512, 512, 1024));
+    assertThat(NegotiatedExport.sizesFor(512, 1 << 30, -1))
         .isEqualTo(new BlockSizes(512, 32 << 20, 32 << 20));
   }
 
@@ -332,7 +333,7 @@ class ClientHandshakeTest {
     int agreed = 0;
     for (long seed = firstSeed; seed < firstSeed + count; seed++) {
       try {
-        ServerExport export = negotiate(Mutation.of(sound, new Random(seed)));
+        NegotiatedExport export = negotiate(Mutation.of(sound, new Random(seed)));
         assertThat(export.blockSizes().minimum()).isBetween(512, 65_536);
         agreed++;
       } catch (IOException e) {

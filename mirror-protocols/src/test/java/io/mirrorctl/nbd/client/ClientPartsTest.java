@@ -46,7 +46,7 @@ class ClientPartsTest {
     for (int seed = 0; seed < 2000; seed++) {
       Random random = new Random(seed);
       int length = 1 + random.nextInt(40);
-      var coverage = new ReadCoverage(length);
+      var coverage = new ReadReplyChunkTracker(length);
       boolean[] seen = new boolean[length];
       int missing = length;
       for (int i = 0; i < 30; i++) {
@@ -106,7 +106,7 @@ class ClientPartsTest {
 
   @Test
   void aSlotIsFoundByItsOwnCookieOnly() throws Exception {
-    var slots = new RequestSlots();
+    var slots = new InFlightRequestTable();
     NbdRequest flush = NbdRequest.flush();
     long first = slots.add(flush, 10);
     assertThat(slots.find(first)).isSameAs(flush);
@@ -121,9 +121,9 @@ class ClientPartsTest {
 
   @Test
   void slotsAreLimitedInNumberAndInBytesButOneAlwaysFits() {
-    var slots = new RequestSlots();
+    var slots = new InFlightRequestTable();
     var order = new ArrayList<NbdRequest>();
-    for (int i = 0; i < RequestSlots.SLOTS; i++) {
+    for (int i = 0; i < InFlightRequestTable.SLOTS; i++) {
       NbdRequest flush = NbdRequest.flush();
       assertThat(slots.hasRoomFor(flush)).isTrue();
       slots.add(flush, i);
@@ -164,7 +164,7 @@ class ClientPartsTest {
   private final AtomicLong now = new AtomicLong();
 
   /** Returns an outage with a limit of 10 s, on a clock that does not advance automatically. */
-  private Outage outage() {
+  private ServerOutageState outage() {
     var ticker =
         new Ticker() {
           @Override
@@ -172,7 +172,7 @@ class ClientPartsTest {
             return now.get();
           }
         };
-    return new Outage(ticker, Duration.ofSeconds(10));
+    return new ServerOutageState(ticker, Duration.ofSeconds(10));
   }
 
   private void pass(int seconds) {
@@ -184,7 +184,7 @@ class ClientPartsTest {
 
   @Test
   void anOutageContinuesAcrossUnusableSessions() {
-    Outage outage = outage();
+    ServerOutageState outage = outage();
     outage.sessionEnded(true, List.of(), lost);
     pass(6);
     assertThat(outage.expireIfDue()).isFalse();
@@ -208,7 +208,7 @@ class ClientPartsTest {
 
   @Test
   void anOutageThatWasNoticedEarlyLastsThatMuchLonger() {
-    Outage outage = outage();
+    ServerOutageState outage = outage();
     outage.sessionEnded(true, List.of(), silent);
     outage.extend(Duration.ofSeconds(28));
     pass(37);
@@ -224,7 +224,7 @@ class ClientPartsTest {
 
   @Test
   void aRequestThatBreaksEverySessionWaitsNoLongerThanOthers() {
-    Outage outage = outage();
+    ServerOutageState outage = outage();
     NbdRequest poison = NbdRequest.flush();
     for (int i = 0; i < 5; i++) {
       outage.sessionEnded(true, List.of(poison, NbdRequest.flush()), lost);
@@ -238,7 +238,7 @@ class ClientPartsTest {
 
   @Test
   void anAttemptCutShortDoesNotHideWhatIsWrong() {
-    Outage outage = outage();
+    ServerOutageState outage = outage();
     outage.sessionEnded(true, List.of(), lost);
     var refused = new IOException("refused");
     assertThat(outage.attemptFailed(refused, true)).isTrue();

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.LocalNames;
+import io.mirrorctl.core.InvalidDomainResolver;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -46,7 +46,8 @@ class ClientSocketTest {
   void anUnansweredNameLookupTimesOutAtTheDeadline() {
     Deadline soon = Deadline.in(Duration.ofMillis(50), StallTolerantClock.env().ticker());
 
-    assertThatThrownBy(() -> ClientSocket.connect(new Endpoint.Tcp(LocalNames.UNANSWERED, 1), soon))
+    assertThatThrownBy(
+            () -> ClientSocket.connect(new Endpoint.Tcp(InvalidDomainResolver.UNANSWERED, 1), soon))
         .hasMessageEndingWith("no name server answers")
         .hasCauseInstanceOf(
             UnknownHostException.class); // This error proves nothing about the server.

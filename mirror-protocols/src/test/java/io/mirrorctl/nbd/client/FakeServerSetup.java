@@ -3,10 +3,10 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -74,7 +74,7 @@ abstract class FakeServerSetup {
   }
 
   private BlockDevice way() {
-    return byTransfers ? new StartingDevice(device) : device;
+    return byTransfers ? new AsyncIoDevice(device) : device;
   }
 
   void write(long block, int value) throws IOException {

@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.FreePorts;
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.Closeable;
 import java.io.IOException;
@@ -19,9 +19,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.awaitility.Awaitility;
 
-/**
- * A third-party NBD server that runs as a process on this machine.
- */
+/** A third-party NBD server that runs as a process on this machine. */
 final class ForeignServer implements Closeable {
   private final List<String> command;
   private final SocketAddress address;
@@ -38,9 +36,7 @@ final class ForeignServer implements Closeable {
     start();
   }
 
-  /**
-   * Starts nbdkit on a Unix socket in the directory.
-   */
+  /** Starts nbdkit on a Unix socket in the directory. */
   static ForeignServer nbdkit(Path dir, String... arguments) throws IOException {
     Path socket = dir.resolve("nbdkit.sock");
     var command = new ArrayList<>(List.of("nbdkit", "-f", "-U", socket.toString()));
@@ -52,9 +48,7 @@ final class ForeignServer implements Closeable {
         dir.resolve("nbdkit.log"));
   }
 
-  /**
-   * Starts nbdkit with TLS on a TCP port of this machine.
-   */
+  /** Starts nbdkit with TLS on a TCP port of this machine. */
   static ForeignServer nbdkitOverTls(Path dir, Path certificates, String... arguments)
       throws IOException {
     int port = FreePorts.next();
@@ -77,9 +71,7 @@ final class ForeignServer implements Closeable {
         dir.resolve("nbdkit.log"));
   }
 
-  /**
-   * Starts qemu-nbd on a TCP port of this machine. The last argument is the file to export.
-   */
+  /** Starts qemu-nbd on a TCP port of this machine. The last argument is the file to export. */
   static ForeignServer qemuNbd(Path dir, String scheme, String... arguments) throws IOException {
     int port = FreePorts.next();
     var command =
@@ -100,9 +92,7 @@ final class ForeignServer implements Closeable {
         dir.resolve("qemu-nbd.log"));
   }
 
-  /**
-   * Starts qemu-storage-daemon, which exports a file on a Unix socket in the directory.
-   */
+  /** Starts qemu-storage-daemon, which exports a file on a Unix socket in the directory. */
   static ForeignServer storageDaemon(Path dir, Path file) throws IOException {
     Path socket = dir.resolve("qsd.sock");
     return new ForeignServer(
@@ -123,9 +113,7 @@ final class ForeignServer implements Closeable {
     return uri;
   }
 
-  /**
-   * Starts the server, or restarts it after a kill, and waits until it accepts connections.
-   */
+  /** Starts the server, or restarts it after a kill, and waits until it accepts connections. */
   void start() throws IOException {
     if (address instanceof UnixDomainSocketAddress unix) {
       Files.deleteIfExists(unix.getPath());
@@ -137,11 +125,11 @@ final class ForeignServer implements Closeable {
               .redirectOutput(log.toFile())
               .start();
     } catch (IOException e) {
-      throw HostNeeds.unmet(e.getMessage());
+      throw HostPrerequisites.unmet(e.getMessage());
     }
     Awaitility.await()
         .pollInterval(Duration.ofMillis(5))
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .until(this::takesConnections);
   }
 
@@ -156,24 +144,20 @@ final class ForeignServer implements Closeable {
     }
   }
 
-  /**
-   * Kills the server with SIGKILL.
-   */
+  /** Kills the server with SIGKILL. */
   void kill() {
     process.destroyForcibly();
     waitForTheEnd();
   }
 
-  /**
-   * Sends the signal with the given name to the server.
-   */
+  /** Sends the signal with the given name to the server. */
   void signal(String name) throws IOException, InterruptedException {
     new ProcessBuilder("sh", "-c", "kill -%s %d".formatted(name, process.pid())).start().waitFor();
   }
 
   private void waitForTheEnd() {
     try {
-      if (!process.waitFor(GiveUp.SECONDS, TimeUnit.SECONDS)) {
+      if (!process.waitFor(TestTimeout.SECONDS, TimeUnit.SECONDS)) {
         throw new AssertionError(command + " does not end");
       }
     } catch (InterruptedException e) {

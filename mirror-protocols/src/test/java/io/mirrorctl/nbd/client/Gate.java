@@ -1,13 +1,11 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 
-/**
- * A server script that blocks matching requests until {@link #open} is called.
- */
+/** A server script that blocks matching requests until {@link #open} is called. */
 final class Gate implements FakeServer.Script {
   private final Predicate<FakeServer.Request> held;
   private final CountDownLatch reached;
@@ -15,6 +13,7 @@ final class Gate implements FakeServer.Script {
 
   /**
    * Creates a closed gate.
+   *
    * @param count how many requests {@link #awaitReached} waits for
    */
   Gate(int count, Predicate<FakeServer.Request> held) {
@@ -35,11 +34,9 @@ final class Gate implements FakeServer.Script {
     return false;
   }
 
-  /**
-   * Waits until the configured number of requests are blocked.
-   */
+  /** Waits until the configured number of requests are blocked. */
   void awaitReached() throws InterruptedException {
-    if (!reached.await(GiveUp.SECONDS, TimeUnit.SECONDS)) {
+    if (!reached.await(TestTimeout.SECONDS, TimeUnit.SECONDS)) {
       throw new AssertionError("the request did not come");
     }
   }

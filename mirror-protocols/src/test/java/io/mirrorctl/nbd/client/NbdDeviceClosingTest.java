@@ -13,14 +13,12 @@ import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests what happens to requests when their thread is interrupted or their device is closed.
- */
+/** Tests what happens to requests when their thread is interrupted or their device is closed. */
 class NbdDeviceClosingTest extends FakeServerSetup {
   // ---- interrupts
 
   @Test
-  void anInterruptTakesBackARequestThatNoServerHasSeen() throws Exception {
+  void anInterruptCancelsARequestThatNoServerHasSeen() throws Exception {
     connect();
     server.crash();
     awaitConnection(NbdStatus.Connection.RECONNECTING);
@@ -44,7 +42,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   }
 
   @Test
-  void anInterruptDoesNotTakeBackARequestThatAServerMayHaveSeen() throws Exception {
+  void anInterruptDoesNotCancelARequestThatAServerMayHaveSeen() throws Exception {
     connect();
     Gate gate = Gate.forOne(Nbd.CMD_WRITE);
     server.script = gate;
@@ -116,7 +114,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   }
 
   @Test
-  void closingLetsRequestsEndAndSaysGoodbyeAndLeavesNoThread() throws Exception {
+  void closingCompletesRequestsDisconnectsAndLeavesNoThread() throws Exception {
     connect();
     Awaitility.await().until(() -> clientThreads() == 2);
     Gate gate = Gate.forOne(Nbd.CMD_WRITE);
@@ -139,7 +137,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   }
 
   @Test
-  void closingWithoutAServerFailsWhatWaits() throws Exception {
+  void closingWithoutAServerFailsWaitingRequests() throws Exception {
     connect();
     server.crash();
     awaitConnection(NbdStatus.Connection.RECONNECTING);

@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd.client;
 
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockDeviceContract;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
@@ -17,20 +17,14 @@ import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
 
-/**
- * Verifies that the NBD device fulfills the block device contract with every available server.
- */
+/** Verifies that the NBD device fulfills the block device contract with every available server. */
 class NbdDeviceContractTest {
-  /**
-   * The base class of the suites, with a server that is stopped after each test.
-   */
+  /** The base class of the suites, with a server that is stopped after each test. */
   abstract static class OverAServer extends BlockDeviceContract {
     @TempDir Path dir;
     private Closeable server;
 
-    /**
-     * Stops the server after the suite has closed the device.
-     */
+    /** Stops the server after the suite has closed the device. */
     @RegisterExtension
     final AfterEachCallback stopTheServer =
         _ -> {
@@ -135,14 +129,12 @@ class NbdDeviceContractTest {
     }
   }
 
-  /**
-   * Runs the suite with asynchronous transfers, so that no thread waits in the device.
-   */
+  /** Runs the suite with asynchronous transfers, so that no thread waits in the device. */
   @Nested
   class ByTransfersToOurOwnServer extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
-      return new StartingDevice(
+      return new AsyncIoDevice(
           connect(TestServer.start().with("disk", new SimDisk("disk", BYTES)), 1));
     }
   }
@@ -152,7 +144,7 @@ class NbdDeviceContractTest {
   class ByTransfersToNbdkit extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
-      return new StartingDevice(
+      return new AsyncIoDevice(
           connect(ForeignServer.nbdkit(dir, "memory", "64M"), NbdClientConfig.DEFAULT));
     }
   }

@@ -2,10 +2,10 @@ package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.AsyncIoDevice;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -32,7 +32,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Kills servers at random moments while several threads send random requests. Acknowledged writes are read back. An unflushed write may be missing, but only if the device reported a loss.
+ * Kills servers at random moments while several threads send random requests. Acknowledged writes
+ * are read back. An unflushed write may be missing, but only if the device reported a loss.
  */
 class NbdDeviceCrashTest {
   private static final int BLOCK = 512;
@@ -41,21 +42,19 @@ class NbdDeviceCrashTest {
 
   @TempDir Path dir;
 
-  /**
-   * Kills a server abruptly, waits briefly, and restarts it.
-   */
+  /** Kills a server abruptly, waits briefly, and restarts it. */
   private interface Crash {
     void run(Random random) throws Exception;
   }
 
   @Test
-  void aServerThatLosesItsCacheIsNotTakenForOneThatKeptIt() throws Exception {
+  void aServerThatLosesItsCacheIsNotMistakenForOneThatKeptIt() throws Exception {
     assertThat(overAFakeServer(1, 12)).isPositive();
   }
 
   @Test
   @Tag("nightly")
-  void aServerThatLosesItsCacheAThousandTimesIsNotTakenForOneThatKeptIt() throws Exception {
+  void aServerThatLosesItsCacheAThousandTimesIsNotMistakenForOneThatKeptIt() throws Exception {
     assertThat(overAFakeServer(2, 1000)).isPositive();
   }
 
@@ -112,7 +111,7 @@ class NbdDeviceCrashTest {
         var threads = Executors.newFixedThreadPool(WORKERS)) {
       List<Worker> workers = new ArrayList<>();
       for (int i = 0; i < WORKERS; i++) {
-        BlockDevice way = i % 2 == 0 ? device : new StartingDevice(device);
+        BlockDevice way = i % 2 == 0 ? device : new AsyncIoDevice(device);
         workers.add(new Worker(way, i, new Random(random.nextLong())));
       }
       for (int round = 0; round < rounds; round++) {
@@ -152,23 +151,17 @@ class NbdDeviceCrashTest {
     return workers.stream().mapToInt(worker -> worker.answers.get()).sum();
   }
 
-  /**
-   * A thread that uses its own blocks and keeps a model of each block.
-   */
+  /** A thread that uses its own blocks and keeps a model of each block. */
   private static final class Worker {
     private final BlockDevice device;
     private final long base;
     private final Random random;
     private final AtomicInteger answers = new AtomicInteger();
 
-    /**
-     * The last acknowledged content of each block, or -1 if the content is unknown.
-     */
+    /** The last acknowledged content of each block, or -1 if the content is unknown. */
     private final int[] answered = new int[BLOCKS_EACH];
 
-    /**
-     * The contents that each block may have if unflushed writes are lost.
-     */
+    /** The contents that each block may have if unflushed writes are lost. */
     private final List<Set<Integer>> possible = new ArrayList<>();
 
     private Worker(BlockDevice device, int number, Random random) {
@@ -181,7 +174,8 @@ class NbdDeviceCrashTest {
     }
 
     /**
-     * Sends requests until the round is over or a loss is reported. After a loss, the contents of the blocks are uncertain.
+     * Sends requests until the round is over or a loss is reported. After a loss, the contents of
+     * the blocks are uncertain.
      */
     private Void run(AtomicBoolean over, boolean durably) throws IOException {
       while (!over.get()) {
@@ -225,9 +219,7 @@ class NbdDeviceCrashTest {
       }
     }
 
-    /**
-     * Verifies the blocks after a crash.
-     */
+    /** Verifies the blocks after a crash. */
     private void check(boolean loss) throws IOException {
       for (int block = 0; block < BLOCKS_EACH; block++) {
         check(block, loss);

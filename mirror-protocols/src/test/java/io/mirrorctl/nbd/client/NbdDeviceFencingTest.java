@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
@@ -32,9 +32,10 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Tests fencing and the effects of a lost connection, for a device of a shared array on a disk server.
+ * Tests fencing and the effects of a lost connection, for a device of a shared array on a disk
+ * server.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class NbdDeviceFencingTest {
   private static final int BLOCK = 512;
   private static final NbdClientConfig PATIENT = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
@@ -84,7 +85,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aServerThatIsStartedAnewOnTheSameHostHasLostNothing() throws Exception {
+  void aServerRestartedOnTheSameHostHasLostNoWrites() throws Exception {
     connect(PATIENT);
     write(device);
     restart(FencedServer.STORAGE);
@@ -93,7 +94,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aServerOnAHostThatWasStartedAnewMayHaveLostWhatOthersWrote() throws Exception {
+  void aServerOnARebootedHostMayHaveLostOtherNodesWrites() throws Exception {
     connect(PATIENT);
     read(device);
     restart(new UUID(7, 8));
@@ -107,7 +108,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aServerThatDoesNotKnowItsClientsMayHaveLostWhatOthersWroteAtEveryBreak() throws Exception {
+  void aServerThatDoesNotIdentifyClientsMayLoseWritesAtEveryDisconnect() throws Exception {
     try (var other = new FakeServer(directory, new SimDisk("other", 8 << 20));
         NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, StallTolerantClock.env());
         NbdDevice alone =
@@ -153,7 +154,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void whatIsAskedAfterADeathWaitsUntilTheDeadNodeIsRefused() throws Exception {
+  void requestsAfterADeathWaitUntilTheDeadNodeIsFenced() throws Exception {
     connect(PATIENT);
     write(device);
     disk.hook(_ -> {
@@ -172,7 +173,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void theSessionBeforeADeathIsCutOffAndNotEndedInOrder() throws Exception {
+  void theSessionBeforeADeathIsAbortedInsteadOfClosedCleanly() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
       fake.knowsNodes = true;
       try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, StallTolerantClock.env())) {
@@ -187,7 +188,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void nothingBeginsOnTheSessionBeforeADeath() throws Exception {
+  void noRequestStartsOnTheSessionFromBeforeADeath() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
       fake.knowsNodes = true;
       var end = new CompletableFuture<Transfer.Outcome>();
@@ -210,7 +211,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aServerThatIsAwayIsToldBeforeItGetsAnotherRequest() throws Exception {
+  void anUnreachableServerReceivesTheFenceBeforeTheNextRequest() throws Exception {
     connect(PATIENT.withRetryLimit(Duration.ofMillis(300)));
     server.close();
     Awaitility.await().until(() -> device.status().connection() == NbdStatus.Connection.GONE);
@@ -228,7 +229,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aServerThatMayComeBackAnyMomentIsToldBeforeItGetsAnotherRequest() throws Exception {
+  void aServerThatMayReturnAtAnyMomentReceivesTheFenceBeforeTheNextRequest() throws Exception {
     connect(PATIENT);
     server.close();
     assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.BEFORE_USE);
@@ -243,7 +244,7 @@ class NbdDeviceFencingTest {
   }
 
   @Test
-  void aDeviceOfALocalArrayFencesNobody() throws Exception {
+  void aDeviceOfALocalArrayFencesNoNode() throws Exception {
     connect(NbdClientConfig.DEFAULT);
     assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.NOT_POSSIBLE);
   }

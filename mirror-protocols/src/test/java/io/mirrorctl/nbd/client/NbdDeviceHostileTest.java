@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -22,7 +22,8 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * Tests a server whose replies are corrupt, truncated or late. Every request must complete, and the device must recover.
+ * Tests a server whose replies are corrupt, truncated or late. Every request must complete, and the
+ * device must recover.
  */
 class NbdDeviceHostileTest extends FakeServerSetup {
   private static final int THREADS = 6;
@@ -66,7 +67,7 @@ class NbdDeviceHostileTest extends FakeServerSetup {
     }
     Set<IoFailure> seen = EnumSet.noneOf(IoFailure.class);
     for (Future<Set<IoFailure>> thread : threads) {
-      seen.addAll(thread.get(GiveUp.SECONDS + requestsEach, TimeUnit.SECONDS));
+      seen.addAll(thread.get(TestTimeout.SECONDS + requestsEach, TimeUnit.SECONDS));
     }
     assertThat(seen).as("that requests failed at all").isNotEmpty();
     server.script = (_, _) -> false;

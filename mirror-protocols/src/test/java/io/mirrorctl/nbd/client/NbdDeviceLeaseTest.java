@@ -13,9 +13,7 @@ import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests which requests reach a server when the node's lease expires in the middle of a request.
- */
+/** Tests which requests reach a server when the node's lease expires in the middle of a request. */
 class NbdDeviceLeaseTest extends FakeServerSetup {
   private final Lease lease = new Lease();
 
@@ -53,7 +51,7 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
   }
 
   @Test
-  void whatWaitsForAConnectionIsNotSentWhenTheLeaseHasEnded() throws Exception {
+  void aRequestWaitingForAConnectionIsNotSentAfterTheLeaseHasEnded() throws Exception {
     connect();
     server.crash();
     awaitConnection(NbdStatus.Connection.RECONNECTING);

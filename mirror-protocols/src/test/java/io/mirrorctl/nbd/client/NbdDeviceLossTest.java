@@ -17,9 +17,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests that a loss of acknowledged writes is reported if and only if such a loss is possible.
- */
+/** Tests that a loss of acknowledged writes is reported if and only if such a loss is possible. */
 class NbdDeviceLossTest extends FakeServerSetup {
   private void dropAndNotice() throws Exception {
     int before = server.accepted();
@@ -62,7 +60,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   }
 
   @Test
-  void requestsUnderWayFailWithTheLossToo() throws Exception {
+  void requestsInFlightAlsoFailWithTheLoss() throws Exception {
     connect();
     write(1, 7);
     Gate gate = Gate.forOne(Nbd.CMD_READ);
@@ -74,7 +72,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   }
 
   @Test
-  void aLossIsReportedWhileTheServerIsStillAway() throws Exception {
+  void aLossIsReportedWhileTheServerIsStillUnreachable() throws Exception {
     connect();
     write(1, 7);
     Gate gate = Gate.forOne(Nbd.CMD_READ);
@@ -181,7 +179,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   }
 
   @Test
-  void aDurableWriteWithoutFuaIsMadeAnewWhenTheConnectionIsLostInItsFlush() throws Exception {
+  void aDurableWriteWithoutFuaIsRepeatedIfTheConnectionIsLostDuringItsFlush() throws Exception {
     server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
     connect();
     Gate gate = Gate.forOne(Nbd.CMD_FLUSH);
@@ -230,9 +228,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
   }
 
-  /**
-   * Runs one sequence, and returns how many times writes were lost.
-   */
+  /** Runs one sequence, and returns how many times writes were lost. */
   private int sequence(int seed) throws Exception {
     Random random = new Random(seed);
     byTransfers = seed % 2 == 1;
@@ -258,15 +254,11 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
   }
 
-  /**
-   * A sequence of random operations and crashes, with a model of the expected results.
-   */
+  /** A sequence of random operations and crashes, with a model of the expected results. */
   private final class Sequence {
     private final Random random;
 
-    /**
-     * The content of each block according to the acknowledged writes.
-     */
+    /** The content of each block according to the acknowledged writes. */
     private final int[] content = new int[BLOCKS];
 
     private final boolean[] unflushed = new boolean[BLOCKS];
@@ -326,9 +318,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
       dirty = false;
     }
 
-    /**
-     * Crashes the server while it has a request, which the server may or may not have executed.
-     */
+    /** Crashes the server while it has a request, which the server may or may not have executed. */
     private void crashDuring(int block, int value) throws Exception {
       boolean writing = random.nextBoolean();
       boolean durable = random.nextBoolean();
@@ -373,7 +363,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
 
     /**
-     * Checks the device after a crash. The device must report lost writes if there were unflushed writes, and no error otherwise.
+     * Checks the device after a crash. The device must report lost writes if there were unflushed
+     * writes, and no error otherwise.
      */
     private void settle() throws IOException {
       if (!dirty) {

@@ -4,7 +4,7 @@ import static io.mirrorctl.nbd.FencedServer.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FencingDevice.Fence;
@@ -37,10 +37,8 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/**
- * Tests a device that finds a different disk at its server's address after reconnecting.
- */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+/** Tests a device that finds a different disk at its server's address after reconnecting. */
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class NbdDeviceOtherDiskTest {
   private static final int BLOCK = 512;
   private static final NbdClientConfig ALONE = NbdClientConfig.DEFAULT.as("host a");
@@ -145,7 +143,7 @@ class NbdDeviceOtherDiskTest {
   }
 
   @Test
-  void requestsFailAsInAnyOutageAndSayWhatIsThere() throws Exception {
+  void requestsFailAsInAnyOutageAndDescribeTheOtherDisk() throws Exception {
     try (var server = new FakeServer(directory, own)) {
       connect(server.uri(), ALONE.withRetryLimit(Duration.ofMillis(300)));
       server.disk = other;
@@ -172,7 +170,7 @@ class NbdDeviceOtherDiskTest {
   }
 
   @Test
-  void aServerThatDoesNotAnswerTheQuestionHoldsNobodyUp() throws Exception {
+  void aServerThatDoesNotAnswerTheIdentityCheckBlocksNoCaller() throws Exception {
     try (var server = new FakeServer(directory, own)) {
       connect(
           server.uri(),
@@ -191,9 +189,7 @@ class NbdDeviceOtherDiskTest {
 
   // ---- disk servers
 
-  /**
-   * Starts a disk server at the device's address, with its own state directory.
-   */
+  /** Starts a disk server at the device's address, with its own state directory. */
   private FencedServer serve(String name, SimDisk disk) throws IOException {
     Path home = Files.createDirectories(directory.resolve(name));
     FencedServer server = new FencedServer(home, disk).start();
@@ -208,7 +204,7 @@ class NbdDeviceOtherDiskTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void anotherDisksServerKeepsNothingOfTheVisit(boolean shared) throws Exception {
+  void theProbeLeavesNoStateOnAnotherDisksServer(boolean shared) throws Exception {
     FencedServer right = serve("right", own);
     connect(address(), shared ? SHARED : ALONE);
     right.close();
@@ -249,13 +245,11 @@ class NbdDeviceOtherDiskTest {
     }
   }
 
-  /**
-   * The servers may swap addresses after the device has checked the disk.
-   */
+  /** The servers may swap addresses after the device has checked the disk. */
   @Test
   void aServerWithOtherStorageIsNotAskedToFence() throws Exception {
     try (FencedServer server = serve("right", own)) {
-      Deadline deadline = Deadline.in(GiveUp.AFTER, StallTolerantClock.env().ticker());
+      Deadline deadline = Deadline.in(TestTimeout.AFTER, StallTolerantClock.env().ticker());
       ClientSocket socket = ClientSocket.connect(address().address(), deadline);
       try {
         assertThatExceptionOfType(DeviceException.class)

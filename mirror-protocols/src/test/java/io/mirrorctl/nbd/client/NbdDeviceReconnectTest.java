@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
@@ -31,9 +31,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests what happens to requests when connections are lost, slow, re-established or closed.
- */
+/** Tests what happens to requests when connections are lost, slow, re-established or closed. */
 class NbdDeviceReconnectTest extends FakeServerSetup {
   private static final NbdClientConfig DEFAULT = NbdClientConfig.DEFAULT;
 
@@ -44,7 +42,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   // ---- lost and re-established connections
 
   @Test
-  void requestsUnderWayAreSentAgainAndNobodyNotices() throws Exception {
+  void requestsInFlightAreResentTransparently() throws Exception {
     connect();
     writeDurably(3, 5);
     Gate gate = new Gate(4, _ -> true);
@@ -74,7 +72,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void requestsWaitForAServerThatIsAway() throws Exception {
+  void requestsWaitForAnUnreachableServer() throws Exception {
     connect();
     server.crash();
     awaitConnection(NbdStatus.Connection.RECONNECTING);
@@ -108,7 +106,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void withoutRetryALossIsFinalAtOnce() throws Exception {
+  void withoutRetryALostConnectionFailsRequestsImmediately() throws Exception {
     connect(retrying(0));
     server.crash();
     awaitConnection(NbdStatus.Connection.GONE);
@@ -116,14 +114,15 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void aRequestThatKillsEveryConnectionFailsAndTheOthersGoOn() throws Exception {
+  void aRequestThatKillsEveryConnectionFailsAndTheOthersContinue() throws Exception {
     connect(retrying(300));
     AtomicInteger reads = new AtomicInteger();
     server.script =
         (request, _) -> {
           if (request.offset() == 13 * BLOCK) {
             int before = reads.get();
-            while (reads.get() == before) { // Ensure that each connection serves at least one request.
+            while (reads.get()
+                == before) { // Ensure that each connection serves at least one request.
               Thread.sleep(1);
             }
             server.dropConnections();
@@ -159,7 +158,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatShutsDownInOrderIsWaitedForToo() throws Exception {
+  void requestsAlsoWaitForAServerThatShutsDownCleanly() throws Exception {
     connect();
     AtomicInteger refusals = new AtomicInteger();
     server.script =
@@ -177,7 +176,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void aBrokenAnswerDropsTheConnectionAndTheRequestIsAskedAgain() throws Exception {
+  void anInvalidReplyDropsTheConnectionAndTheRequestIsResent() throws Exception {
     connect();
     writeDurably(1, 7);
     AtomicInteger lies = new AtomicInteger();
@@ -194,7 +193,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void halfAnAnswerIsForgottenWithItsConnection() throws Exception {
+  void aPartialReplyIsDiscardedWithItsConnection() throws Exception {
     connect();
     device.write(0, ByteBuffer.allocate(2 * BLOCK).put(0, (byte) 1), WriteOption.ONLY_DURABLE);
     AtomicInteger asked = new AtomicInteger();
@@ -221,7 +220,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatAnswersAWriteBeforeItHasItIsNotBelieved() throws Exception {
+  void aReplyToAWriteThatIsNotFullySentIsRejected() throws Exception {
     connect(retrying(100));
     server.close();
     try (var _ = new EagerServer(dir, server)) {
@@ -234,7 +233,8 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   /**
-   * A server that negotiates like the fake server, but acknowledges each write as soon as it has received the header.
+   * A server that negotiates like the fake server, but acknowledges each write as soon as it has
+   * received the header.
    */
   private static final class EagerServer implements Closeable {
     private final ServerSocketChannel listener;
@@ -308,14 +308,14 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     for (Future<Integer> read : reads) {
       assertThat(read.get()).isZero();
     }
-    assertThat(most.get()).as("at a time").isBetween(2, RequestSlots.SLOTS);
+    assertThat(most.get()).as("at a time").isBetween(2, InFlightRequestTable.SLOTS);
     assertThat(device.status().reconnects()).isZero();
   }
 
   // ---- exports that have changed after a reconnect
 
   @Test
-  void anExportOfAnotherSizeIsNotTakenBack() throws Exception {
+  void anExportThatReturnsWithAnotherSizeIsRejected() throws Exception {
     connect();
     server.crash();
     server.size = SIZE / 2;
@@ -331,7 +331,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void anExportThatCanDoLessThanBeforeIsNotTakenBack() throws Exception {
+  void anExportThatReturnsWithFewerFeaturesIsRejected() throws Exception {
     int flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
     int[] without = {
       Nbd.FLAG_SEND_FUA,
@@ -341,10 +341,10 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
       Nbd.FLAG_CAN_MULTI_CONN
     };
     BlockSizes usual = new BlockSizes(512, 4096, 1 << 20);
-    ServerExport before = export(flags, usual, true);
+    NegotiatedExport before = export(flags, usual, true);
     assertThat(before.incompatibilityWith(before)).isEmpty();
     for (int flag : without) {
-      ServerExport now = export(flags & ~flag, usual, true);
+      NegotiatedExport now = export(flags & ~flag, usual, true);
       assertThat(before.incompatibilityWith(now)).isPresent();
       assertThat(now.incompatibilityWith(before)).isEmpty();
     }
@@ -361,11 +361,12 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   /**
    * Creates an export.
+   *
    * @param chunks whether the server supports structured replies and block status requests
    */
-  private static ServerExport export(int flags, BlockSizes sizes, boolean chunks) {
+  private static NegotiatedExport export(int flags, BlockSizes sizes, boolean chunks) {
     OptionalInt context = chunks ? OptionalInt.of(1) : OptionalInt.empty();
-    return new ServerExport(SIZE, flags, sizes, chunks, context, "", Optional.empty(), false);
+    return new NegotiatedExport(SIZE, flags, sizes, chunks, context, "", Optional.empty(), false);
   }
 
   @Test
@@ -396,7 +397,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatAllowsFewerConnectionsIsContentedWith() throws Exception {
+  void aServerThatAllowsFewerConnectionsIsAccepted() throws Exception {
     server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
     server.maxConnections = 2;
     connect(DEFAULT.withConnections(4));
@@ -419,7 +420,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     server.script = (_, _) -> false;
     server.dropOneConnection();
     for (Future<Integer> read : reads) {
-      assertThat(read.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isZero();
+      assertThat(read.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isZero();
     }
     assertThat(server.accepted()).isEqualTo(6);
     assertThat(device.status().reconnects()).isEqualTo(1);

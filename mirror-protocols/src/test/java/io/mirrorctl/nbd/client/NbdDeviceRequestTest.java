@@ -31,14 +31,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
 /**
- * Tests how the features of a server determine the device's features and the requests that the device sends.
+ * Tests how the features of a server determine the device's features and the requests that the
+ * device sends.
  */
 class NbdDeviceRequestTest extends FakeServerSetup {
   private static final NbdClientConfig READ_ONLY = NbdClientConfig.DEFAULT.withReadOnly(true);
 
-  /**
-   * Returns the command and flags of each request that has been sent.
-   */
+  /** Returns the command and flags of each request that has been sent. */
   private List<List<Integer>> sent() {
     return server.requests().stream().map(r -> List.of(r.command(), r.flags())).toList();
   }
@@ -118,7 +117,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void withoutFastZeroNothingIsPromisedToBeFast() throws Exception {
+  void withoutFastZeroFastZeroingIsNotOffered() throws Exception {
     server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FAST_ZERO;
     connect();
     fails(
@@ -129,7 +128,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void aDiscardZeroesAndAServerThatHasToWriteThemIsNotSaidToDiscard() throws Exception {
+  void aDiscardZeroesAndSlowZeroingWithdrawsDiscardSupport() throws Exception {
     connect();
     long mib = 1 << 20;
     device.discard(BLOCK, 5 * mib, WriteOption.NONE);
@@ -163,7 +162,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void longRangesGoInPartsAndReadsAndWritesMustNotBeLong() throws Exception {
+  void longRangesAreSplitButLongReadsAndWritesAreRejected() throws Exception {
     server.sizes = Optional.of(new BlockSizes(4096, 4096, 1 << 20));
     connect();
     assertThat(device.blockSizes()).isEqualTo(new BlockSizes(4096, 4096, 1 << 20));
@@ -176,7 +175,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void errorsOfTheServerAreTold() throws Exception {
+  void serverErrorsAreReported() throws Exception {
     connect();
     Object[][] errors = {
       {Nbd.EPERM, IoFailure.READ_ONLY},
@@ -222,14 +221,14 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void aBufferThatCannotBeFilledIsAMistakeOfTheCaller() throws Exception {
+  void aReadOnlyBufferIsACallerError() throws Exception {
     connect();
     assertThatExceptionOfType(ReadOnlyBufferException.class)
         .isThrownBy(() -> device.read(0, ByteBuffer.allocate(BLOCK).asReadOnlyBuffer()));
   }
 
   @Test
-  void theLastBytesOfAnUnevenExportAreLeftAlone() throws Exception {
+  void thePartialLastBlockOfAnExportIsNotUsed() throws Exception {
     server.size = SIZE - 1;
     connect();
     assertThat(device.sizeBytes()).isEqualTo(SIZE - 512);
@@ -248,7 +247,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void exportsThatAreNoDiskAreRefused() throws Exception {
+  void exportsThatAreUnusableAsDisksAreRefused() throws Exception {
     server.size = 0;
     refuses(IoFailure.NOT_SUPPORTED, "has 0 bytes", NbdClientConfig.DEFAULT);
     server.size = 511;
@@ -291,7 +290,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatIsNotThereIsNamed() throws Exception {
+  void theErrorNamesAnUnreachableServer() throws Exception {
     server.close();
     refuses(IoFailure.GONE, "cannot connect to", NbdClientConfig.DEFAULT);
     assertThatExceptionOfType(DeviceException.class)
@@ -304,7 +303,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatAcceptsNoConnectionIsGivenUp() throws Exception {
+  void aServerThatAcceptsNoConnectionTimesOut() throws Exception {
     Path socket = dir.resolve("full.sock");
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(UnixDomainSocketAddress.of(socket), 1);

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.StallTolerantClock;
@@ -20,10 +20,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/**
- * Tests exports whose size changes while a client has them open.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests exports whose size changes while a client has them open. */
+@Timeout(TestTimeout.SECONDS)
 class NbdDeviceSizeTest {
   private static final int BEFORE = 1 << 20;
 
@@ -61,7 +59,7 @@ class NbdDeviceSizeTest {
           .isEqualTo(2 * BEFORE);
       device.write(
           2 * BEFORE - 4096, ByteBuffer.allocate(4096), error -> assertThat(error).isNull());
-      device.drain(GiveUp.AFTER);
+      device.drain(TestTimeout.AFTER);
     }
   }
 

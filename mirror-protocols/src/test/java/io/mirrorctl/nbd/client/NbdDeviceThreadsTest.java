@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
@@ -12,19 +12,13 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/**
- * Tests a device in a process that temporarily cannot start threads.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests a device in a process that temporarily cannot start threads. */
+@Timeout(TestTimeout.SECONDS)
 class NbdDeviceThreadsTest extends FakeServerSetup {
-  /**
-   * The number of tasks that still get a thread before the refusals begin.
-   */
+  /** The number of tasks that still get a thread before the refusals begin. */
   private final AtomicInteger before = new AtomicInteger(Integer.MAX_VALUE);
 
-  /**
-   * The number of tasks that are then refused a thread.
-   */
+  /** The number of tasks that are then refused a thread. */
   private final AtomicInteger refusals = new AtomicInteger();
 
   private Env scarce() {
@@ -43,7 +37,7 @@ class NbdDeviceThreadsTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerIsFoundAgainOnceThereAreThreads() throws Exception {
+  void theDeviceReconnectsOnceThreadsAreAvailable() throws Exception {
     device = NbdDevice.connect(server.uri(), NbdClientConfig.DEFAULT, scarce());
     writeDurably(1, 7);
     refusals.set(3);
@@ -54,7 +48,7 @@ class NbdDeviceThreadsTest extends FakeServerSetup {
   }
 
   @Test
-  void aDeviceThatCannotBeKeptLeavesNoConnection() throws Exception {
+  void aDeviceThatCannotStartItsThreadsLeavesNoConnection() throws Exception {
     try (var real = TestServer.start().with("vol", disk())) {
       before.set(1);
       refusals.set(1);

@@ -82,9 +82,7 @@ class NbdDeviceTlsTest {
     refused("missing.pem", noServer, NbdClientTls.trusting(dir.resolve("missing.pem")));
   }
 
-  /**
-   * Writes and reads ranges of various sizes from many threads.
-   */
+  /** Writes and reads ranges of various sizes from many threads. */
   private static void exercise(NbdDevice device) throws Exception {
     try (var threads = Executors.newVirtualThreadPerTaskExecutor()) {
       List<Future<?>> shares = new ArrayList<>();
@@ -128,7 +126,7 @@ class NbdDeviceTlsTest {
   }
 
   @Test
-  void nbdkitIsSpokenToOverTls() throws Exception {
+  void connectsToNbdkitOverTls() throws Exception {
     NbdUri uri = nbdkit(certificates, "memory", "64M").uri();
     try (NbdDevice device = connect(uri, certificates.trusting())) {
       exercise(device);
@@ -137,7 +135,7 @@ class NbdDeviceTlsTest {
 
   @Tag("slow")
   @Test
-  void qemuNbdIsSpokenToWithAClientCertificate() throws Exception {
+  void connectsToQemuNbdWithAClientCertificate() throws Exception {
     server =
         ForeignServer.qemuNbd(
             dir,
@@ -219,7 +217,7 @@ class NbdDeviceTlsTest {
   }
 
   @Test
-  void aConnectionOverTlsIsRenewed() throws Exception {
+  void aTlsConnectionIsReestablished() throws Exception {
     NbdUri uri = nbdkit(certificates, "file", file().toString()).uri();
     try (NbdDevice device = connect(uri, certificates.trusting())) {
       ByteBuffer data = ByteBuffer.allocate(512).put(0, (byte) 7);
@@ -234,7 +232,7 @@ class NbdDeviceTlsTest {
   }
 
   @Test
-  void filesThatWillNotDoAreNamed() throws Exception {
+  void errorsNameTheUnusableFiles() throws Exception {
     NbdUri uri = nbdkit(certificates, "memory", "1M").uri();
     Path missing = dir.resolve("missing.pem");
     Path nonsense = Files.writeString(dir.resolve("nonsense.pem"), "nonsense");

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -31,10 +31,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/**
- * Tests asynchronous requests, for which no thread waits.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests asynchronous requests, for which no thread waits. */
+@Timeout(TestTimeout.SECONDS)
 class NbdDeviceTransferTest extends FakeServerSetup {
   private AioEngine submissions;
   private Batch batch;
@@ -50,9 +48,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     submissions.close();
   }
 
-  /**
-   * A write that counts its permission checks and lets the test wait for its outcome.
-   */
+  /** A write that counts its permission checks and lets the test wait for its outcome. */
   private class Write extends Transfer.Write {
     private final CompletableFuture<Outcome> end = new CompletableFuture<>();
     private final AtomicInteger asked = new AtomicInteger();
@@ -69,12 +65,14 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     }
 
     /**
-     * Verifies that the device holds no lock during the callback. A callback may need a lock whose holder is calling the device.
+     * Verifies that the device holds no lock during the callback. A callback may need a lock whose
+     * holder is calling the device.
      */
     @Override
     public void ended(Outcome outcome) {
       try {
-        var _ = background.submit(() -> device.isInDoubt()).get(GiveUp.SECONDS, TimeUnit.SECONDS);
+        var _ =
+            background.submit(() -> device.isInDoubt()).get(TestTimeout.SECONDS, TimeUnit.SECONDS);
       } catch (InterruptedException | ExecutionException | TimeoutException e) {
         throw new AssertionError("a lock is held", e);
       }
@@ -84,7 +82,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     }
 
     Outcome await() throws Exception {
-      return end.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      return end.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     }
 
     void failed(IoFailure kind, String words) throws Exception {
@@ -121,7 +119,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   // ---- sending
 
   @Test
-  void nothingLeavesBeforeTheBatchIsSubmitted() throws Exception {
+  void nothingIsSentBeforeTheBatchIsSubmitted() throws Exception {
     connect();
     List<Write> writes = new ArrayList<>();
     for (int block = 0; block < 40; block++) {
@@ -141,10 +139,10 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void moreThanAConnectionTakesAtATimeIsSentAsItIsAnswered() throws Exception {
+  void requestsBeyondTheInFlightLimitAreSentAsRepliesArrive() throws Exception {
     connect();
     List<Write> writes = new ArrayList<>();
-    for (int block = 0; block < 3 * RequestSlots.SLOTS; block++) {
+    for (int block = 0; block < 3 * InFlightRequestTable.SLOTS; block++) {
       writes.add(start(block, 9));
     }
     batch.submit();
@@ -154,7 +152,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void whatMayNotLeaveAnyMoreDoesNot() throws Exception {
+  void aTransferThatMayNoLongerStartIsNotSent() throws Exception {
     connect();
     Write forbidden = start(1, 7);
     Write allowed = start(2, 8);
@@ -194,11 +192,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     }
   }
 
-  /**
-   * The thread that reports completions must continue to serve the other requests in flight.
-   */
+  /** The thread that reports completions must continue to serve the other requests in flight. */
   @Test
-  void whoeverHearsOfAnEndMayStartTheNextOrThrow() throws Exception {
+  void aCompletionCallbackMayStartAnotherTransferOrThrow() throws Exception {
     connect();
     var over = new CompletableFuture<Outcome>();
     Batch own = submissions.batch();
@@ -239,7 +235,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void whatTheServerSaysIsTold() throws Exception {
+  void serverErrorsAreReported() throws Exception {
     connect();
     server.script =
         (request, out) -> {
@@ -253,7 +249,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void whatIsNotRightIsLeftToTheOrdinaryWay() throws Exception {
+  void invalidTransfersAreLeftToTheBlockingPath() throws Exception {
     connect(NbdClientConfig.DEFAULT.withReadOnly(true));
     assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
     var read =
@@ -272,7 +268,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   // ---- lost connections
 
   @Test
-  void whatIsUnderWayIsSentAgainAndNobodyNotices() throws Exception {
+  void transfersInFlightAreResentTransparently() throws Exception {
     connect();
     var gate = new Gate(3, _ -> true);
     server.script = gate;
@@ -294,11 +290,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     assertThat(device.status().reconnects()).isOne();
   }
 
-  /**
-   * A transfer that is no longer allowed to start when the connection returns must not be sent.
-   */
+  /** A transfer that is no longer allowed to start when the connection returns must not be sent. */
   @Test
-  void whatNeverLeftIsAskedForAgain() throws Exception {
+  void anUnsentTransferIsCheckedForPermissionAgain() throws Exception {
     connect();
     Write write = start(1, 7);
     server.crash();
@@ -311,7 +305,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void withoutAConnectionNothingIsBegun() throws Exception {
+  void withoutAConnectionNoTransferStarts() throws Exception {
     connect();
     server.crash();
     awaitAway();
@@ -322,7 +316,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void beyondTheLimitItFails() throws Exception {
+  void aTransferFailsAfterTheRetryLimit() throws Exception {
     connect(retrying(150));
     var gate = new Gate(1, _ -> true);
     server.script = gate;
@@ -333,7 +327,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void whoClosesTheDeviceDoesNotWaitForAServerThatIsAway() throws Exception {
+  void closeDoesNotWaitForAnUnreachableServer() throws Exception {
     connect();
     var gate = new Gate(1, _ -> true);
     server.script = gate;
@@ -347,14 +341,14 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   }
 
   @Test
-  void aServerThatNeverAnswersIsGivenUp() throws Exception {
+  void aServerThatNeverAnswersTimesOut() throws Exception {
     connect(retrying(100).withTimeouts(Duration.ofSeconds(5), Duration.ofMillis(150)));
     server.script = (_, _) -> true;
     submitted(1, 7).failed(IoFailure.TIMEOUT, "no working connection");
   }
 
   @Test
-  void aLossIsToldToWhatIsUnderWay() throws Exception {
+  void aLossIsReportedToTransfersInFlight() throws Exception {
     connect();
     write(1, 7);
     Gate gate = Gate.forOne(Nbd.CMD_WRITE);

@@ -8,7 +8,7 @@ import com.google.common.base.Ticker;
 import com.google.common.collect.HashMultiset;
 import com.google.common.primitives.Bytes;
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.RawClient;
@@ -30,12 +30,11 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 import org.slf4j.LoggerFactory;
 
-/**
- * Fuzz tests for the network input of the NBD server and the NBD client.
- */
+/** Fuzz tests for the network input of the NBD server and the NBD client. */
 class NbdFuzzTest {
   /**
-   * The peers of the fuzz targets. They are created on demand, because the targets also run without JUnit.
+   * The peers of the fuzz targets. They are created on demand, because the targets also run without
+   * JUnit.
    */
   private static final class Peers {
     private static final StrictDevice DEVICE = new StrictDevice();
@@ -70,16 +69,15 @@ class NbdFuzzTest {
     return FuzzTests.of(NbdFuzzTest.class);
   }
 
-  /**
-   * Fuzzes the entire input that a client sends to a server.
-   */
+  /** Fuzzes the entire input that a client sends to a server. */
   static void nbdClientSays(byte[] input) throws IOException {
     say(input);
     Peers.DEVICE.takeChanges();
   }
 
   /**
-   * Fuzzes the requests that follow a valid handshake. The device must change only as the requests specify.
+   * Fuzzes the requests that follow a valid handshake. The device must change only as the requests
+   * specify.
    */
   static void nbdRequests(byte[] input) throws IOException {
     say(Bytes.concat(HostileStream.beforeRequests(), input));
@@ -88,9 +86,7 @@ class NbdFuzzTest {
     assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
   }
 
-  /**
-   * Works like {@link #nbdRequests}, but with extended headers.
-   */
+  /** Works like {@link #nbdRequests}, but with extended headers. */
   static void nbdExtendedRequests(byte[] input) throws IOException {
     say(Bytes.concat(HostileStream.beforeExtendedRequests(), input));
     var made = HashMultiset.create(Peers.DEVICE.takeChanges());
@@ -99,7 +95,8 @@ class NbdFuzzTest {
   }
 
   /**
-   * Sends the bytes, and returns when the server has closed the connection and released its resources.
+   * Sends the bytes, and returns when the server has closed the connection and released its
+   * resources.
    */
   private static void say(byte[] words) throws IOException {
     NbdServer server = Peers.SERVER.server;
@@ -121,7 +118,8 @@ class NbdFuzzTest {
   }
 
   /**
-   * Fuzzes a server's replies to three requests. The first byte selects whether structured replies were negotiated.
+   * Fuzzes a server's replies to three requests. The first byte selects whether structured replies
+   * were negotiated.
    */
   static void nbdReplies(byte[] input) {
     if (input.length > 0) {
@@ -130,9 +128,7 @@ class NbdFuzzTest {
     }
   }
 
-  /**
-   * Fuzzes the data that a server sends during the handshake.
-   */
+  /** Fuzzes the data that a server sends during the handshake. */
   static void nbdServerSays(byte[] input) {
     Peers.RECORDED.says(input);
     NbdUri uri = Peers.RECORDED.uri();
@@ -140,9 +136,10 @@ class NbdFuzzTest {
     try {
       ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
       try {
-        ServerExport export =
+        NegotiatedExport export =
             new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
-                .negotiate(new DiskClient.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
+                .negotiate(
+                    new DiskClientIdentity.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
         export.checkUsable(true);
         assertThat(export.usableBytes()).isPositive();
         assertThat(export.blockSizes().minimum()).isBetween(512, 65_536);

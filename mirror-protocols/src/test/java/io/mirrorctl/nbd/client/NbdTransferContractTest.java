@@ -13,9 +13,7 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Tag;
 
-/**
- * Tests the contract of transfers against every available NBD server.
- */
+/** Tests the contract of transfers against every available NBD server. */
 class NbdTransferContractTest {
   private static final NbdClientConfig DEFAULT = NbdClientConfig.DEFAULT;
 
@@ -80,9 +78,7 @@ class NbdTransferContractTest {
     }
   }
 
-  /**
-   * With this server, each durable write is followed by a flush.
-   */
+  /** With this server, each durable write is followed by a flush. */
   @Nested
   @Tag("slow")
   class OverAServerWithSimpleRepliesOnly extends TransferContract {

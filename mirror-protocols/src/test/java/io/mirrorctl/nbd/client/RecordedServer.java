@@ -34,23 +34,17 @@ final class RecordedServer implements Closeable {
     thread = Thread.ofPlatform().start(this::serve);
   }
 
-  /**
-   * Sets the bytes that subsequent clients receive.
-   */
+  /** Sets the bytes that subsequent clients receive. */
   void says(byte[] bytes) {
     recording = bytes;
   }
 
-  /**
-   * Keeps the connection open after the last byte, so that clients wait.
-   */
+  /** Keeps the connection open after the last byte, so that clients wait. */
   void staysOnTheLine() {
     hangsUp = false;
   }
 
-  /**
-   * Returns the number of clients that have connected.
-   */
+  /** Returns the number of clients that have connected. */
   int callers() {
     return callers.get();
   }
@@ -97,9 +91,7 @@ final class RecordedServer implements Closeable {
     }
   }
 
-  /**
-   * A builder for a recording.
-   */
+  /** A builder for a recording. */
   static final class Words {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
     private final DataOutputStream out = new DataOutputStream(bytes);

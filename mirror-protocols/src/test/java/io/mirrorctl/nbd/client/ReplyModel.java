@@ -8,24 +8,22 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A simple model that decodes a complete stream of replies. The model is the test oracle for {@link ReplyReader}, which receives the stream in pieces.
+ * A simple model that decodes a complete stream of replies. The model is the test oracle for {@link
+ * ReplyReader}, which receives the stream in pieces.
  */
 final class ReplyModel {
-  /**
-   * A request at the protocol level.
-   */
+  /** A request at the protocol level. */
   record Question(int command, long offset, int length) {}
 
-  /**
-   * The result of decoding a stream: the replies in order, and whether the stream is invalid.
-   */
+  /** The result of decoding a stream: the replies in order, and whether the stream is invalid. */
   static final class Meaning {
     final List<Answer> answers = new ArrayList<>();
     boolean broken;
   }
 
   /**
-   * One reply, which contains an error, the data of a read, or extents as alternating lengths and states.
+   * One reply, which contains an error, the data of a read, or extents as alternating lengths and
+   * states.
    */
   @SuppressWarnings("ArrayRecordComponent") // The arrays are compared explicitly.
   record Answer(long cookie, boolean error, byte[] data, List<Long> extents) {}

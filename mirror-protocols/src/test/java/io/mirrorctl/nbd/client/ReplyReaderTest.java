@@ -31,9 +31,7 @@ class ReplyReaderTest {
   private static final int CONTEXT = 5;
   private static final int GUARD = 16;
 
-  /**
-   * The pending requests, and the answered requests in the order of their replies.
-   */
+  /** The pending requests, and the answered requests in the order of their replies. */
   private static final class Asked implements ReplyReader.Requests {
     private final Map<Long, NbdRequest> waiting = new HashMap<>();
     private final Map<Long, ByteBuffer> buffers = new HashMap<>();
@@ -83,11 +81,11 @@ class ReplyReaderTest {
     }
   }
 
-  private static ServerExport export(boolean chunks) {
-    return new ServerExport(
+  private static NegotiatedExport export(boolean chunks) {
+    return new NegotiatedExport(
         1L << 40,
         FakeServer.ALL_FLAGS,
-        ServerExport.DEFAULT_SIZES,
+        NegotiatedExport.DEFAULT_SIZES,
         chunks,
         chunks ? OptionalInt.of(CONTEXT) : OptionalInt.empty(),
         "",
@@ -95,9 +93,7 @@ class ReplyReaderTest {
         false);
   }
 
-  /**
-   * Feeds a stream to the reader in pieces, as a connection does.
-   */
+  /** Feeds a stream to the reader in pieces, as a connection does. */
   private static void feed(ReplyReader reader, byte[] stream, Random random) throws IOException {
     ByteBuffer received = ByteBuffer.allocateDirect(8192);
     for (int at = 0; at < stream.length; ) {
@@ -200,7 +196,8 @@ class ReplyReaderTest {
   }
 
   /**
-   * Returns three requests: a read of 1024 bytes at offset 4096 (cookie 1), a block status request for the same range (cookie 2), and a flush (cookie 3).
+   * Returns three requests: a read of 1024 bytes at offset 4096 (cookie 1), a block status request
+   * for the same range (cookie 2), and a flush (cookie 3).
    */
   private static Asked three() {
     var asked = new Asked();
@@ -248,7 +245,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void aReplyToNothingOrTwiceBreaksTheConnection() {
+  void anUnsolicitedOrDuplicateReplyBreaksTheConnection() {
     broken(done(9));
     broken(simple(9, 0, new byte[0]));
     Asked asked = three();
@@ -296,7 +293,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void lengthsThatCannotBeBreakTheConnectionBeforeAnythingIsReadByThem() {
+  void invalidLengthsBreakTheConnectionBeforeTheyAreUsed() {
     for (int length : new int[] {-1, Integer.MIN_VALUE, Integer.MAX_VALUE, 0, 5, 8, 1033}) {
       broken(chunk(1, true, Nbd.REPLY_TYPE_OFFSET_DATA, new byte[0], length));
     }
@@ -319,7 +316,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void anErrorSaysWhatTheServerSaidAndTheConnectionGoesOn() throws Exception {
+  void anErrorCarriesTheServersMessageAndKeepsTheConnection() throws Exception {
     Asked asked = three();
     accepted(
         asked,
@@ -337,7 +334,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void anErrorThatIsNoneOrWhoseTextIsTooLongBreaksTheConnection() {
+  void aZeroErrorCodeOrAnOverlongMessageBreaksTheConnection() {
     broken(error(3, 0, 0, ""));
     broken(error(3, Nbd.EIO, 5, "full"));
     broken(error(3, Nbd.EIO, 65_535, "full"));
@@ -347,7 +344,7 @@ class ReplyReaderTest {
   }
 
   @Test
-  void chunksAreNotTakenWithoutHavingBeenAgreed() {
+  void chunksAreRejectedUnlessNegotiated() {
     Asked asked = three();
     var reader = new ReplyReader(export(false), asked);
     assertThatExceptionOfType(ProtocolViolation.class)
@@ -359,7 +356,7 @@ class ReplyReaderTest {
     var asked = new Asked();
     asked.read(1, 0, 1 << 20, true);
     var stream = new ByteArrayOutputStream();
-    for (int i = 0; i <= ReadCoverage.MAX_PIECES; i++) {
+    for (int i = 0; i <= ReadReplyChunkTracker.MAX_PIECES; i++) {
       stream.writeBytes(hole(1, false, 2L * i, 1));
     }
     assertThatExceptionOfType(ProtocolViolation.class)
@@ -370,7 +367,8 @@ class ReplyReaderTest {
   // ---- comparison with the model
 
   /**
-   * Generates random requests, and returns a stream that answers all of them. The requests are also recorded in the model's representation.
+   * Generates random requests, and returns a stream that answers all of them. The requests are also
+   * recorded in the model's representation.
    */
   private static byte[] randomStream(Asked asked, boolean chunks, Random random) {
     List<ArrayDeque<byte[]>> replies = new ArrayList<>();
@@ -435,9 +433,7 @@ class ReplyReaderTest {
     return chunks;
   }
 
-  /**
-   * Compares the reader with the model, and returns whether the stream was invalid.
-   */
+  /** Compares the reader with the model, and returns whether the stream was invalid. */
   private static boolean compareWithTheModel(long seed, boolean damaged) {
     Random random = new Random(seed);
     boolean chunks = random.nextInt(4) != 0;

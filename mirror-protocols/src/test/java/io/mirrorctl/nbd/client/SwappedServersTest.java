@@ -2,8 +2,8 @@ package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
@@ -25,17 +25,16 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Tests two arrays that each have a disk on a server, when the servers restart at each other's addresses.
+ * Tests two arrays that each have a disk on a server, when the servers restart at each other's
+ * addresses.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SwappedServersTest {
   private static final int BYTES = 4096;
 
   @TempDir Path directory;
 
-  /**
-   * An array with one local disk and one disk on a server.
-   */
+  /** An array with one local disk and one disk on a server. */
   private final class Mirrored implements Closeable {
     private final int fill;
     private final SimDisk local;
@@ -62,9 +61,7 @@ class SwappedServersTest {
       }
     }
 
-    /**
-     * Starts a write, which waits for as long as the server's disk is unreachable.
-     */
+    /** Starts a write, which waits for as long as the server's disk is unreachable. */
     CompletableFuture<Void> write() {
       return CompletableFuture.runAsync(() -> {
         try {

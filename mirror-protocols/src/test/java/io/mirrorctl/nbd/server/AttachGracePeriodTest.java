@@ -45,9 +45,7 @@ class AttachGracePeriodTest {
     }
   }
 
-  /**
-   * Advances the clock in one jump, as a paused process would observe it.
-   */
+  /** Advances the clock in one jump, as a paused process would observe it. */
   private void passAtOnce(long seconds) {
     now += TimeUnit.SECONDS.toNanos(seconds);
     List<Runnable> due = List.copyOf(later);
@@ -72,7 +70,7 @@ class AttachGracePeriodTest {
   }
 
   @Test
-  void aHostThatWasThereMeanwhileHasAnotherMinute() {
+  void aHostThatReconnectedMeanwhileGetsAnotherMinute() {
     AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
     assertThat(place.refusalReason(claim, env)).isPresent();
     AttachLock.Claim next = claim.next(H1);
@@ -86,10 +84,11 @@ class AttachGracePeriodTest {
   }
 
   /**
-   * Otherwise another host that asks first after the pause would get the array, although the attached host had no chance to reconnect.
+   * Otherwise another host that asks first after the pause would get the array, although the
+   * attached host had no chance to reconnect.
    */
   @Test
-  void whileTheNodeStandsStillTheMinuteDoesToo() {
+  void theGracePeriodPausesWhileTheNodeIsPaused() {
     AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
     assertThat(place.refusalReason(claim, env)).isPresent();
 

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -11,7 +11,7 @@ import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -51,14 +51,12 @@ class AttachedClientTest {
     device.write(0, ByteBuffer.wrap(data), WriteOption.NONE);
   }
 
-  /**
-   * A client resends unanswered writes, and then writes newer data.
-   */
+  /** A client resends unanswered writes, and then writes newer data. */
   @Test
-  void aWriteOfALostConnectionDoesNotComeBehindThoseOfTheNext() throws Exception {
+  void aWriteOfALostConnectionIsNotAppliedAfterThoseOfTheNext() throws Exception {
     var first = new AtomicBoolean(true);
-    Hold hold =
-        Hold.uninterruptible(
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(
             disk,
             operation -> operation.kind() == SimOperation.Kind.WRITE && first.getAndSet(false));
     try (TestServer server = TestServer.start().with("vol", disk)) {
@@ -83,32 +81,33 @@ class AttachedClientTest {
       boolean overtook = next.isDone();
       hold.release(); // The release is also necessary for the server to stop.
       assertThat(overtook).isFalse();
-      next.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
+      next.get(TestTimeout.AFTER.toMillis(), TimeUnit.MILLISECONDS);
 
-      assertThat(old).failsWithin(GiveUp.AFTER);
+      assertThat(old).failsWithin(TestTimeout.AFTER);
       assertThat(disk.peek(0, 1)[0]).isEqualTo((byte) 2);
     }
   }
 
   @Test
-  void whoIsConnectedIsKnownUntilItHasLeft() throws Exception {
+  void aConnectedHostIsListedUntilItHasLeft() throws Exception {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       assertThat(server.exports.connectedHost("vol", StallTolerantClock.env())).isEmpty();
       try (NbdDevice _ = attach(server, false)) {
         assertThat(server.exports.connectedHost("vol", StallTolerantClock.env())).hasValue("h1");
       }
       Awaitility.await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> server.exports.connectedHost("vol", StallTolerantClock.env()).isEmpty());
     }
   }
 
   /**
-   * An I/O error would shut down the host's file system, whereas the host can wait for a new connection.
+   * An I/O error would shut down the host's file system, whereas the host can wait for a new
+   * connection.
    */
   @ParameterizedTest
   @CsvSource({"GONE, GONE, MEDIUM", "TIMEOUT, GONE, MEDIUM", "MEDIUM, MEDIUM, MEDIUM"})
-  void whereDisksAreAwayTheHostSeesNoErrorButALostConnection(
+  void unreachableDisksCauseALostConnectionInsteadOfAnError(
       IoFailure ofDisk, IoFailure attached, IoFailure other) throws Exception {
     var batched = new BatchedDisk(disk);
     try (TestServer server = TestServer.start().with("vol", disk).with("batched", batched)) {
@@ -132,10 +131,11 @@ class AttachedClientTest {
   }
 
   /**
-   * The host's file system would otherwise get an error, although another node may have memory available.
+   * The host's file system would otherwise get an error, although another node may have memory
+   * available.
    */
   @Test
-  void whereANodeHasNoMemoryTheHostSeesNoErrorButALostConnection() throws Exception {
+  void lackOfMemoryCausesALostConnectionInsteadOfAnError() throws Exception {
     disk.hook(_ -> {
       throw new OutOfMemoryError("planted");
     });
@@ -151,19 +151,17 @@ class AttachedClientTest {
     }
   }
 
-  /**
-   * The error tells the host that the next flush needs more time.
-   */
+  /** The error tells the host that the next flush needs more time. */
   @Test
-  void aHostIsToldThatAFlushHasTakenTooLongUnlessItGivesItTheTime() throws Exception {
+  void aSlowFlushIsReportedUnlessTheHostAllowsEnoughTime() throws Exception {
     Duration limit = Duration.ofMillis(500);
     NbdClientConfig config =
         NbdClientConfig.DEFAULT
-            .withTimeouts(GiveUp.AFTER, GiveUp.AFTER)
+            .withTimeouts(TestTimeout.AFTER, TestTimeout.AFTER)
             .withRetryLimit(Duration.ZERO);
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
-      Hold first = holdFlushes();
+      DiskOperationGate first = holdFlushes();
       try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(_ -> {});
         assertThat(catchThrowableOfType(IOException.class, () -> device.drain(limit)))
@@ -171,27 +169,26 @@ class AttachedClientTest {
       } finally {
         first.release();
       }
-      Hold second = holdFlushes();
+      DiskOperationGate second = holdFlushes();
       try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(error -> assertThat(error).isNull());
-        CompletableFuture<Void> flush = run(() -> device.drain(GiveUp.AFTER));
+        CompletableFuture<Void> flush = run(() -> device.drain(TestTimeout.AFTER));
         second.awaitHeld(1);
         Thread.sleep(limit.multipliedBy(2)); // Allow time for the incorrect behavior to occur.
         second.release();
-        flush.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
+        flush.get(TestTimeout.AFTER.toMillis(), TimeUnit.MILLISECONDS);
       }
     }
   }
 
-  private Hold holdFlushes() {
-    return Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
+  private DiskOperationGate holdFlushes() {
+    return DiskOperationGate.uninterruptible(
+        disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
   }
 
-  /**
-   * Otherwise a command would be refused because of a host that has already detached the array.
-   */
+  /** Otherwise a command would be refused because of a host that has already detached the array. */
   @Test
-  void whoHasLeftIsForgottenWhenSomebodyAsks() throws Exception {
+  void aHostThatHasLeftIsNotListedByTheNextQuery() throws Exception {
     try (TestServer server = TestServer.start().with("vol", disk);
         NbdDevice stays =
             NbdDevice.connect(
@@ -202,7 +199,7 @@ class AttachedClientTest {
         NbdDevice device = attach(server, false);
         write(device, i);
         device.detach();
-        server.exports.find("vol").orElseThrow().awaitLeaving(GiveUp.AFTER);
+        server.exports.find("vol").orElseThrow().awaitLeaving(TestTimeout.AFTER);
         assertThat(server.exports.attachedBy("vol")).isEmpty();
         assertThat(server.exports.allowWrites("vol", false)).as("writers").hasSize(1);
         write(stays, i);
@@ -211,10 +208,11 @@ class AttachedClientTest {
   }
 
   /**
-   * Otherwise the host would appear to have the array attached on the next node that uses the array.
+   * Otherwise the host would appear to have the array attached on the next node that uses the
+   * array.
    */
   @Test
-  void whoHasDetachedAnArrayThatIsStoppedThenDoesNotComeBack() throws Exception {
+  void aDetachIsRecordedEvenIfTheArrayIsStoppedNext() throws Exception {
     try (TestServer server = TestServer.start()) {
       for (int i = 0; i < 100; i++) {
         AttachLock lock = AttachLock.ofThisProcess();

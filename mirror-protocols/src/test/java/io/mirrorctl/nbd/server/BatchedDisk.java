@@ -2,9 +2,9 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
@@ -13,14 +13,16 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 
 /**
- * A disk that starts reads and writes when their batch is submitted, and reports all completions on one thread, as the kernel's disks do.
+ * A disk that starts reads and writes when their batch is submitted, and reports all completions on
+ * one thread, as the kernel's disks do.
  */
 final class BatchedDisk extends ForwardingDevice {
   private final ExecutorService requests = Executors.newCachedThreadPool();
   private final ExecutorService ends = Executors.newSingleThreadExecutor();
 
   /**
-   * An action that runs in each submit call. The action may block, which simulates a frozen file system.
+   * An action that runs in each submit call. The action may block, which simulates a frozen file
+   * system.
    */
   volatile Runnable submitting = () -> {};
 
@@ -34,7 +36,7 @@ final class BatchedDisk extends ForwardingDevice {
       submitting.run();
       requests.execute(() -> {
         Transfer.Outcome outcome = run(offset, buffer.duplicate(), transfer);
-        ends.execute(() -> CompletionBurst.of(() -> transfer.ended(outcome)));
+        ends.execute(() -> IoCompletionGroup.of(() -> transfer.ended(outcome)));
       });
     });
     return true;
@@ -53,9 +55,7 @@ final class BatchedDisk extends ForwardingDevice {
     }
   }
 
-  /**
-   * Stops the disk's threads.
-   */
+  /** Stops the disk's threads. */
   void stop() {
     requests.shutdown();
     ends.shutdown();

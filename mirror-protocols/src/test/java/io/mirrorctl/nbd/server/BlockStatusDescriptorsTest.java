@@ -58,7 +58,7 @@ class BlockStatusDescriptorsTest {
   }
 
   @Test
-  void noMoreThanWantedAreMade() {
+  void theNumberOfDescriptorsIsLimited() {
     assertThat(of(1 << 20, 512, 1, DATA_4K, DATA_4K, HOLE_4K)).containsExactly(8192L, 0L);
     assertThat(of(1 << 20, 512, 2, DATA_4K, HOLE_4K, DATA_4K))
         .containsExactly(4096L, 0L, 4096L, 3L);

@@ -2,8 +2,8 @@ package io.mirrorctl.nbd.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
@@ -18,7 +18,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -35,9 +35,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * A simulation of standalone hosts that compete for one array whose members are on disk servers. The hosts randomly start the array, write, fail members, leave and die. No acknowledged write may be lost. If one of the servers' rules is removed, the simulation must detect a lost write.
+ * A simulation of standalone hosts that compete for one array whose members are on disk servers.
+ * The hosts randomly start the array, write, fail members, leave and die. No acknowledged write may
+ * be lost. If one of the servers' rules is removed, the simulation must detect a lost write.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class DiskWritersSimulationTest {
   private static final int LIVES = 200;
   private static final int STEPS = 60;
@@ -45,21 +47,19 @@ class DiskWritersSimulationTest {
   private static final int BLOCKS = 3;
   private static final int BLOCK = 4096;
 
-  /**
-   * The rules that a server enforces.
-   */
+  /** The rules that a server enforces. */
   private enum Rules {
     ALL,
-    /**
-     * Planted bug: any number of clients may write concurrently.
-     */
+    /** Planted bug: any number of clients may write concurrently. */
     NO_RULE,
     /**
-     * Planted bug: a dead client's connection counts as closed although its last write is still in flight.
+     * Planted bug: a dead client's connection counts as closed although its last write is still in
+     * flight.
      */
     OVER_WHEN_THE_CLIENT_IS,
     /**
-     * Planted bug: a client that lost its connections may continue, even if another client has written since.
+     * Planted bug: a client that lost its connections may continue, even if another client has
+     * written since.
      */
     BACK_AS_IF_NOTHING_WAS
   }
@@ -79,13 +79,13 @@ class DiskWritersSimulationTest {
 
   @Tag("slow")
   @Test
-  void aWriteIsLostIfTheLastOneOfTheDeadIsNotWaitedFor() throws Exception {
+  void aWriteIsLostIfADeadClientsLastWriteIsNotAwaited() throws Exception {
     assertThat(findsSomething(Rules.OVER_WHEN_THE_CLIENT_IS)).isTrue();
   }
 
   @Tag("slow")
   @Test
-  void aWriteIsLostIfWhoWasAwayGoesOn() throws Exception {
+  void aWriteIsLostIfADisconnectedClientMayContinue() throws Exception {
     assertThat(findsSomething(Rules.BACK_AS_IF_NOTHING_WAS)).isTrue();
   }
 
@@ -98,25 +98,23 @@ class DiskWritersSimulationTest {
     return false;
   }
 
-  /**
-   * A simulated disk server: a disk and the clients that have it open.
-   */
+  /** A simulated disk server: a disk and the clients that have it open. */
   private static final class Server {
     private final SimDisk disk;
     private final Rules rules;
-    private final DiskUsers<Connection> users = new DiskUsers<>();
+    private final DiskClientRegistry<Connection> users = new DiskClientRegistry<>();
 
     Server(String name, Rules rules) {
       this.disk = new SimDisk(name, 8 << 20);
       this.rules = rules;
     }
 
-    Optional<Connection> open(DiskClient.Single client) {
+    Optional<Connection> open(DiskClientIdentity.Single client) {
       var connection = new Connection(this, client);
       return admits(connection, client) ? Optional.of(connection) : Optional.empty();
     }
 
-    synchronized boolean admits(Connection connection, DiskClient.Single client) {
+    synchronized boolean admits(Connection connection, DiskClientIdentity.Single client) {
       boolean refused =
           !users.conflictingWriters(client).isEmpty()
               || (rules != Rules.BACK_AS_IF_NOTHING_WAS && users.successorOf(client).isPresent());
@@ -137,19 +135,17 @@ class DiskWritersSimulationTest {
    */
   private static final class Connection implements BlockDevice {
     private final Server server;
-    private final DiskClient.Single client;
+    private final DiskClientIdentity.Single client;
     private boolean dead;
     private boolean lost;
     private Optional<Runnable> last = Optional.empty();
 
-    Connection(Server server, DiskClient.Single client) {
+    Connection(Server server, DiskClientIdentity.Single client) {
       this.server = server;
       this.client = client;
     }
 
-    /**
-     * Simulates a brief network failure. The next request opens a new connection.
-     */
+    /** Simulates a brief network failure. The next request opens a new connection. */
     synchronized void lose() {
       lost = true;
       server.ended(this);
@@ -244,9 +240,7 @@ class DiskWritersSimulationTest {
     }
   }
 
-  /**
-   * One host, which may or may not be using the array.
-   */
+  /** One host, which may or may not be using the array. */
   private static final class Host {
     private List<Connection> connections = List.of();
     private Optional<MirrorArray> array = Optional.empty();
@@ -260,7 +254,8 @@ class DiskWritersSimulationTest {
     private final List<Connection> ending = new ArrayList<>();
 
     /**
-     * The values that a read of each block may return: the last acknowledged value, and the values of writes that were started later.
+     * The values that a read of each block may return: the last acknowledged value, and the values
+     * of writes that were started later.
      */
     private final TreeMap<Integer, Set<Integer>> allowed = new TreeMap<>();
 
@@ -289,9 +284,7 @@ class DiskWritersSimulationTest {
       IntStream.range(0, BLOCKS).forEach(block -> allowed.put(block, new HashSet<>(Set.of(0))));
     }
 
-    /**
-     * Returns a description of the first lost write, or empty if no write was lost.
-     */
+    /** Returns a description of the first lost write, or empty if no write was lost. */
     Optional<String> lost() throws IOException {
       try {
         for (int step = 0; step < STEPS; step++) {
@@ -337,7 +330,8 @@ class DiskWritersSimulationTest {
     }
 
     private void start(Host host) throws IOException {
-      var client = new DiskClient.Single(new UUID(1, random.nextLong()), true, false, "host");
+      var client =
+          new DiskClientIdentity.Single(new UUID(1, random.nextLong()), true, false, "host");
       List<Connection> opened = new ArrayList<>();
       for (Server server : servers) {
         server.open(client).ifPresent(opened::add);
@@ -398,9 +392,7 @@ class DiskWritersSimulationTest {
       }
     }
 
-    /**
-     * Kills a host without notifying its servers.
-     */
+    /** Kills a host without notifying its servers. */
     private void forget(Host host) {
       for (Connection connection : host.connections) {
         ending.add(connection);

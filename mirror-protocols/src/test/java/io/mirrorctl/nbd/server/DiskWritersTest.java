@@ -5,15 +5,15 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
-import io.mirrorctl.nbd.Hold;
 import io.mirrorctl.nbd.HostProgram;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
@@ -43,7 +43,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * Tests that a disk server admits only one writer at a time, unless the writers are cluster nodes.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class DiskWritersTest {
   private static final int BLOCK = 512;
   private static final int SIZE = 8 << 20;
@@ -52,7 +52,7 @@ class DiskWritersTest {
   @TempDir Path directory;
   private final SimDisk disk = new SimDisk("disk", SIZE);
   private FencedServer server;
-  private Hold hold;
+  private DiskOperationGate hold;
 
   @BeforeEach
   void start() throws IOException {
@@ -72,9 +72,7 @@ class DiskWritersTest {
     server.start();
   }
 
-  /**
-   * Opens the disk as commands and standalone nodes do.
-   */
+  /** Opens the disk as commands and standalone nodes do. */
   private NbdDevice open(String user) throws IOException {
     return open(NbdClientConfig.DEFAULT.as(user));
   }
@@ -107,7 +105,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void theSecondWriterIsToldWhoIsThereAndReadersAreLetIn() throws Exception {
+  void theSecondWriterIsRefusedWithTheOwnersNameAndReadersAreAdmitted() throws Exception {
     waitShortly();
     try (NbdDevice one = open("one")) {
       write(one, 0, 1);
@@ -147,7 +145,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void readersKeepNobodyOut() throws Exception {
+  void readersExcludeNoClient() throws Exception {
     waitShortly();
     NbdClientConfig reading = NbdClientConfig.DEFAULT.as("r").withReadOnly(true);
     try (NbdDevice _ = open(reading);
@@ -190,8 +188,10 @@ class DiskWritersTest {
   }
 
   @Test
-  void whoComesAfterADeathGetsInWhenTheLastWriteOfTheDeadHasReturned() throws Exception {
-    hold = Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
+  void aNewWriterIsAdmittedOnceTheDeadWritersLastWriteHasCompleted() throws Exception {
+    hold =
+        DiskOperationGate.uninterruptible(
+            disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
     CompletableFuture<NbdDevice> coming;
     try (RawClient dying = claimed("one")) {
       dying.sendWrite(0, 1, 0, new byte[BLOCK]);
@@ -238,7 +238,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void aServerThatIsStartedAgainUnderLoadHasItsWriterBack() throws Exception {
+  void theWriterReconnectsToAServerThatRestartsUnderLoad() throws Exception {
     try (NbdDevice one = open(NbdClientConfig.DEFAULT.as("one").withConnections(2))) {
       CompletableFuture<Void> load =
           CompletableFuture.runAsync(() -> {
@@ -261,7 +261,8 @@ class DiskWritersTest {
   }
 
   /**
-   * Writes and flushes a block, and repeats the write if the server may have lost it, as the array does.
+   * Writes and flushes a block, and repeats the write if the server may have lost it, as the array
+   * does.
    */
   private static void writeAndFlush(NbdDevice device, int block, int value) throws IOException {
     while (true) {
@@ -292,7 +293,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void aWriterWhoWasAwayWhileAnotherWroteMayNotGoOn() throws Exception {
+  void aWriterThatWasDisconnectedWhileAnotherWroteMayNotContinue() throws Exception {
     Path way = directory.resolve("way");
     Path socket = directory.resolve("socket");
     Files.createSymbolicLink(way, socket);
@@ -320,7 +321,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void wrongClaimsAreRefusedAndTheHandshakeGoesOn() throws Exception {
+  void invalidClaimsAreRefusedAndTheHandshakeContinues() throws Exception {
     byte[] good = claim("one", 1);
     byte[] longName = claim("x".repeat(Nbd.MAX_STRING + 1), 1);
     try (RawClient client = server.greeted()) {
@@ -348,7 +349,8 @@ class DiskWritersTest {
   // ---- clients that do not identify themselves: nodes of earlier releases, and other programs
 
   /**
-   * Negotiates like a node of an earlier release, or like another program that uses more of the protocol, and returns the export's flags.
+   * Negotiates like a node of an earlier release, or like another program that uses more of the
+   * protocol, and returns the export's flags.
    */
   private int flags(RawClient client, boolean foreign) throws IOException {
     if (foreign) {
@@ -367,7 +369,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void onlyTheFirstOfThemWrites() throws Exception {
+  void onlyTheFirstAnonymousClientMayWrite() throws Exception {
     try (RawClient first = server.greeted();
         RawClient second = server.greeted()) {
       assertThat(flags(first, true) & (Nbd.FLAG_READ_ONLY | Nbd.FLAG_CAN_MULTI_CONN)).isZero();
@@ -387,7 +389,9 @@ class DiskWritersTest {
 
   @Test
   void aReleasedNodeThatComesBackMayWriteThoughItsOldConnectionIsNotOverYet() throws Exception {
-    hold = Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
+    hold =
+        DiskOperationGate.uninterruptible(
+            disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
     try (RawClient old = server.greeted()) {
       assertThat(flags(old, false) & Nbd.FLAG_READ_ONLY).isZero();
       old.sendWrite(0, 1, 0, new byte[BLOCK]);
@@ -404,7 +408,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void programsThatLikeSeveralConnectionsCopyBothWays() throws Exception {
+  void programsThatUseSeveralConnectionsCopyBothWays() throws Exception {
     byte[] data = new byte[SIZE];
     new Random(4).nextBytes(data);
     Path in = Files.write(directory.resolve("in"), data);

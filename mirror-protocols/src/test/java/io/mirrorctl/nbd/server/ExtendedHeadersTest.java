@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -17,10 +17,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/**
- * Tests requests and replies with 64-bit lengths.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests requests and replies with 64-bit lengths. */
+@Timeout(TestTimeout.SECONDS)
 class ExtendedHeadersTest {
   private static final long SIZE = 1L << 40;
   private static final int PAYLOAD = Nbd.CMD_FLAG_PAYLOAD_LEN;
@@ -96,7 +94,7 @@ class ExtendedHeadersTest {
   }
 
   @Test
-  void dataThatNoCommandTakesIsReadPast() throws IOException {
+  void anUnexpectedPayloadIsSkipped() throws IOException {
     go();
     long before = disk.count(SimOperation.Kind.WRITE);
     assertThat(ask(PAYLOAD, Nbd.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
@@ -111,7 +109,7 @@ class ExtendedHeadersTest {
   }
 
   @Test
-  void theyTakePrecedenceOverStructuredRepliesAndNeedANewWayToChooseTheExport() throws IOException {
+  void extendedHeadersOverrideStructuredRepliesAndRequireOptGo() throws IOException {
     assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ERR_EXT_HEADER_REQD);
     assertThat(client.option(Nbd.OPT_EXTENDED_HEADERS, new byte[1]).getLast().type())
         .isEqualTo(Nbd.REP_ERR_INVALID);

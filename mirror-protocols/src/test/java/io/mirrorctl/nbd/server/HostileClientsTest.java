@@ -9,8 +9,8 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
 import com.google.common.collect.HashMultiset;
 import com.google.common.collect.Multiset;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdTls;
@@ -33,7 +33,8 @@ import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 
 /**
- * Tests client streams that range from valid to garbage. The server must never hang, leak resources, reply incorrectly, or modify data that no request covers.
+ * Tests client streams that range from valid to garbage. The server must never hang, leak
+ * resources, reply incorrectly, or modify data that no request covers.
  */
 class HostileClientsTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl.nbd");
@@ -55,7 +56,7 @@ class HostileClientsTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void manyStreams() throws Exception {
     run(Seeds.count(20_000));
   }
@@ -68,7 +69,7 @@ class HostileClientsTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void manyStreamsWhereTlsShouldBegin(@TempDir Path directory) throws Exception {
     var certificates = new Certificates(directory, "localhost");
     NbdTls tls =
@@ -157,7 +158,8 @@ class HostileClientsTest {
   }
 
   /**
-   * Asserts that only chunks follow the option replies, and that each request has exactly one final chunk.
+   * Asserts that only chunks follow the option replies, and that each request has exactly one final
+   * chunk.
    */
   private static void assertAnsweredOnce(byte[] answer, int requests) {
     ByteBuffer in = ByteBuffer.wrap(answer);

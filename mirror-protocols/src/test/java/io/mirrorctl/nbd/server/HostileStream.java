@@ -13,7 +13,8 @@ import java.util.List;
 import java.util.Random;
 
 /**
- * A client's byte stream, generated from a seed and ranging from valid to garbage. The stream also lists the device changes that a server is permitted to make for it.
+ * A client's byte stream, generated from a seed and ranging from valid to garbage. The stream also
+ * lists the device changes that a server is permitted to make for it.
  */
 public final class HostileStream {
   private static final int[] OPTIONS = {
@@ -62,9 +63,7 @@ public final class HostileStream {
     }
   }
 
-  /**
-   * Returns garbage of random length that begins like a TLS handshake record.
-   */
+  /** Returns garbage of random length that begins like a TLS handshake record. */
   public static byte[] likeTls(long seed) {
     var random = new Random(seed);
     byte[] data = new byte[random.nextInt(400)];
@@ -81,23 +80,20 @@ public final class HostileStream {
     return bytes.clone();
   }
 
-  /**
-   * Returns whether the stream is well-formed, so that every request must be answered.
-   */
+  /** Returns whether the stream is well-formed, so that every request must be answered. */
   public boolean isWellFormed() {
     return wellFormed;
   }
 
   /**
-   * Returns the number of requests in a well-formed stream, excluding the disconnect request. The cookies count from 0.
+   * Returns the number of requests in a well-formed stream, excluding the disconnect request. The
+   * cookies count from 0.
    */
   public int requestCount() {
     return requests;
   }
 
-  /**
-   * Returns the changes that a server makes if it executes the whole stream.
-   */
+  /** Returns the changes that a server makes if it executes the whole stream. */
   public List<StrictDevice.Change> permitted() {
     return permitted;
   }
@@ -127,16 +123,12 @@ public final class HostileStream {
     });
   }
 
-  /**
-   * Returns the bytes that a client sends before its first request.
-   */
+  /** Returns the bytes that a client sends before its first request. */
   public static byte[] beforeRequests() {
     return concat(clientFlags(), toTransmission(Nbd.OPT_STRUCTURED_REPLY));
   }
 
-  /**
-   * Works like {@link #beforeRequests}, but negotiates extended headers.
-   */
+  /** Works like {@link #beforeRequests}, but negotiates extended headers. */
   public static byte[] beforeExtendedRequests() {
     return concat(clientFlags(), toTransmission(Nbd.OPT_EXTENDED_HEADERS));
   }
@@ -213,15 +205,14 @@ public final class HostileStream {
   }
 
   /**
-   * Parses the transmission phase request by request, and returns the changes that the requests specify.
+   * Parses the transmission phase request by request, and returns the changes that the requests
+   * specify.
    */
   public static List<StrictDevice.Change> changesIn(byte[] transmission) {
     return changesIn(transmission, false);
   }
 
-  /**
-   * Works like {@link #changesIn(byte[])}, with or without extended headers.
-   */
+  /** Works like {@link #changesIn(byte[])}, with or without extended headers. */
   public static List<StrictDevice.Change> changesIn(byte[] transmission, boolean extended) {
     List<StrictDevice.Change> changes = new ArrayList<>();
     ByteBuffer in = ByteBuffer.wrap(transmission);

@@ -3,12 +3,12 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.AddressRange;
@@ -23,16 +23,17 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Tests the limits on the resources that one client can take from the server and from other clients.
+ * Tests the limits on the resources that one client can take from the server and from other
+ * clients.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class LimitsTest {
   private static final int MEBIBYTE = 1 << 20;
 
   private final SimDisk disk = new SimDisk("disk", 64 << 20);
 
   @Test
-  void whoComesBeyondTheLimitIsToldSoAndPlacesAreUsedAgain() throws Exception {
+  void connectionsBeyondTheLimitAreRefusedAndSlotsAreReused() throws Exception {
     try (var server = TestServer.start(c -> c.withLimits(2, 4, 8, 64 << 20)).with("vol", disk)) {
       try (RawClient first = server.client("vol", true);
           RawClient second = RawClient.greeted(server.address());
@@ -49,7 +50,7 @@ class LimitsTest {
   }
 
   @Test
-  void onlyWhoIsAllowedConnectsOverTcp() throws Exception {
+  void onlyAllowedAddressesConnectOverTcp() throws Exception {
     List<Endpoint> loopback = List.of(Endpoint.parse("127.0.0.1:0"), Endpoint.parse("[::1]:0"));
     for (int allowed = 0; allowed < 2; allowed++) {
       String range = allowed == 0 ? "127.0.0.0/8" : "::1";
@@ -99,7 +100,7 @@ class LimitsTest {
   }
 
   @Test
-  void aPersonMayThinkBetweenTwoOptions() throws Exception {
+  void aClientMayPauseBetweenTwoOptions() throws Exception {
     try (var server =
             TestServer.start(c ->
                     c.withTimes(
@@ -156,7 +157,7 @@ class LimitsTest {
   }
 
   @Test
-  void aClientThatDoesNotTakeItsRepliesIsClosedAndOthersAreServed() throws Exception {
+  void aClientThatDoesNotReadItsRepliesIsClosedAndOthersAreServed() throws Exception {
     try (var server = stalling();
         RawClient greedy = server.client("vol", false);
         RawClient other = server.client("vol", true)) {
@@ -173,7 +174,8 @@ class LimitsTest {
   @Test
   void payloadInMemoryIsBoundedAndEveryClientHasItsTurn() throws Exception {
     long limit = 64L * MEBIBYTE;
-    Hold hold = Hold.uninterruptible(disk, o -> o.kind() == SimOperation.Kind.READ);
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(disk, o -> o.kind() == SimOperation.Kind.READ);
     try (var server = TestServer.start(c -> c.withLimits(8, 128, 512, limit)).with("vol", disk);
         RawClient first = server.client("vol", false);
         RawClient second = server.client("vol", false);
@@ -207,7 +209,7 @@ class LimitsTest {
     try (var server =
             TestServer.start(c -> c.withLimits(8, 4, 64, 64L * MEBIBYTE)).with("vol", disk);
         RawClient client = server.client("vol", false)) {
-      Hold hold = Hold.uninterruptible(disk, o -> true);
+      DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> true);
       for (int i = 0; i < 10; i++) {
         client.sendWrite(0, i, 4096L * i, new byte[512]);
       }
@@ -247,7 +249,7 @@ class LimitsTest {
         client.sendWrite(0, i, 0, new byte[512]);
         assertThat(client.error(i)).isZero();
       }
-      Hold hold = Hold.uninterruptible(disk, o -> o.offset() == 0);
+      DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> o.offset() == 0);
       client.sendWrite(0, 100, 0, new byte[512]);
       hold.awaitHeld(1);
       client.sendWrite(0, 101, 4096, new byte[512]);
@@ -290,9 +292,7 @@ class LimitsTest {
     }
   }
 
-  /**
-   * A disk that reports a different size and a different maximum request length.
-   */
+  /** A disk that reports a different size and a different maximum request length. */
   private static final class Resized extends ForwardingDevice {
     private volatile long size;
     private final int longest;

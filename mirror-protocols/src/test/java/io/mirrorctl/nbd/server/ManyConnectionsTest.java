@@ -5,9 +5,9 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.primitives.Bytes;
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.RawClient;
 import java.io.IOException;
@@ -24,16 +24,15 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Tests connections that share one reader thread. No connection may disturb another, whatever its client does.
+ * Tests connections that share one reader thread. No connection may disturb another, whatever its
+ * client does.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ManyConnectionsTest {
   private static final int BLOCK = 4096;
   private static final int BLOCKS = 64;
 
-  /**
-   * The size of each client's private region.
-   */
+  /** The size of each client's private region. */
   private static final int REGION = BLOCKS * BLOCK;
 
   private static final int MANY = 12;
@@ -63,17 +62,16 @@ class ManyConnectionsTest {
   }
 
   /**
-   * Makes every client send one request at a time, until a single thread reads from all connections.
+   * Makes every client send one request at a time, until a single thread reads from all
+   * connections.
    */
   private void gather() throws IOException {
     gather(0);
   }
 
-  /**
-   * Works like {@link #gather()} for the clients from the given index onward.
-   */
+  /** Works like {@link #gather()} for the clients from the given index onward. */
   private void gather(int from) throws IOException {
-    while (server.server.readTogether() < clients.size() - from) {
+    while (server.server.sharedReaderConnections() < clients.size() - from) {
       for (int i = from; i < clients.size(); i++) {
         write(clients.get(i), (long) i * REGION, 1);
       }
@@ -91,9 +89,7 @@ class ManyConnectionsTest {
     assertThat(client.error(1)).isZero();
   }
 
-  /**
-   * Makes every client from the given index onward write data and read it back.
-   */
+  /** Makes every client from the given index onward write data and read it back. */
   private void useAll(int from) throws IOException {
     for (int i = from; i < clients.size(); i++) {
       int value = 1 + i;
@@ -104,14 +100,14 @@ class ManyConnectionsTest {
 
   private void assertNothingLeft() {
     await().until(() -> server.server.connections() == 0);
-    assertThat(server.server.readTogether()).isZero();
+    assertThat(server.server.sharedReaderConnections()).isZero();
     assertThat(server.server.bytesInFlight()).isZero();
   }
 
   @Test
-  void aRequestThatHangsHoldsNoOtherClient() throws Exception {
+  void aRequestThatHangsBlocksNoOtherClient() throws Exception {
     connect(4);
-    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> o.offset() == BLOCK);
     clients.getFirst().sendWrite(0, 7, BLOCK, filled(7));
     hold.awaitHeld(1);
     useAll(1);
@@ -121,7 +117,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void aDiskThatHoldsWhoSubmitsHoldsNoOtherClient() throws Exception {
+  void aDiskThatBlocksInSubmitBlocksNoOtherClient() throws Exception {
     connect(4);
     var held = new CountDownLatch(1);
     var thaw = new CountDownLatch(1);
@@ -139,7 +135,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void aClientThatStopsInTheMiddleOfARequestHoldsNoOther() throws Exception {
+  void aClientThatStopsInTheMiddleOfARequestBlocksNoOther() throws Exception {
     connect(4);
     byte[] request = Bytes.concat(RawClient.request(0, Nbd.CMD_WRITE, 7, BLOCK, BLOCK), filled(7));
     for (int stop : new int[] {10, 28, 1000}) {
@@ -167,7 +163,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void aClientThatDoesNotGoOnInTheMiddleOfARequestIsClosed() throws Exception {
+  void aClientThatStallsInTheMiddleOfARequestIsClosed() throws Exception {
     var limit = Duration.ofSeconds(3);
     try (var strict =
             TestServer.start(config -> config.withTimes(Duration.ofMinutes(1), limit, limit), 0)
@@ -175,7 +171,7 @@ class ManyConnectionsTest {
         RawClient inHeader = strict.client("vol", true);
         RawClient inPayload = strict.client("vol", true);
         RawClient idle = strict.client("vol", true)) {
-      while (strict.server.readTogether() < 3) {
+      while (strict.server.sharedReaderConnections() < 3) {
         write(inHeader, 0, 1);
         write(inPayload, REGION, 1);
         write(idle, 2 * REGION, 1);
@@ -190,7 +186,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void aClientThatTakesNoRepliesHoldsNoOther() throws Exception {
+  void aClientThatReadsNoRepliesBlocksNoOther() throws Exception {
     connect(4);
     for (int i = 0; i < 50; i++) {
       clients.getFirst().sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
@@ -203,7 +199,7 @@ class ManyConnectionsTest {
   @Test
   void aClosedConnectionsWritesEndBeforeANewOneBegins() throws Exception {
     connect(4);
-    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> o.offset() == BLOCK);
     clients.getFirst().sendWrite(0, 7, BLOCK, filled(7));
     hold.awaitHeld(1);
     clients.removeFirst().close();
@@ -219,21 +215,22 @@ class ManyConnectionsTest {
   }
 
   /**
-   * Otherwise a client that lost its connection would wait for as long as the other connections are idle.
+   * Otherwise a client that lost its connection would wait for as long as the other connections are
+   * idle.
    */
   @Test
-  void aNewConnectionHearsOfQuietOnesWhetherTheyAreOpen() throws Exception {
+  void aNewConnectionLearnsWhetherIdleConnectionsAreOpen() throws Exception {
     connect(4);
     for (int i = 0; i < 20; i++) {
       try (RawClient next = server.client("vol", true)) {
         write(next, 0, i);
       }
     }
-    assertThat(server.server.readTogether()).isEqualTo(4);
+    assertThat(server.server.sharedReaderConnections()).isEqualTo(4);
   }
 
   @Test
-  void whatCannotBeginAtOnceIsDoneByAnotherThread() throws Exception {
+  void aRequestThatCannotStartImmediatelyRunsOnAnotherThread() throws Exception {
     connect(3);
     RawClient client = clients.getFirst();
     client.sendRequest(0, Nbd.CMD_FLUSH, 3, 0, 0);
@@ -249,7 +246,7 @@ class ManyConnectionsTest {
   }
 
   @Test
-  void noiseEndsOneConnectionAlone() throws Exception {
+  void garbageClosesOnlyItsOwnConnection() throws Exception {
     connect(3);
     clients.getFirst().send(new byte[100]);
     clients.getFirst().assertClosed();
@@ -260,7 +257,7 @@ class ManyConnectionsTest {
   @Test
   void theServerClosesWhateverItsClientsDo() throws Exception {
     connect(6);
-    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> o.offset() == BLOCK);
     clients.get(0).sendWrite(0, 7, BLOCK, filled(7));
     hold.awaitHeld(1);
     clients.get(1).send(RawClient.request(0, Nbd.CMD_WRITE, 8, 2 * BLOCK, BLOCK));
@@ -281,9 +278,7 @@ class ManyConnectionsTest {
     assertThat(disk.peek(2 * BLOCK, BLOCK)).containsOnly(0);
   }
 
-  /**
-   * Clients perform all of these actions concurrently, and must read back what they wrote.
-   */
+  /** Clients perform all of these actions concurrently, and must read back what they wrote. */
   @Test
   void everyClientFindsWhatItWrote() throws Exception {
     connect(2);

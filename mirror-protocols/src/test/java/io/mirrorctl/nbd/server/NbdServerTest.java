@@ -7,7 +7,7 @@ import static org.awaitility.Awaitility.await;
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -30,7 +30,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class NbdServerTest {
   @TempDir Path directory;
 
@@ -50,7 +50,7 @@ class NbdServerTest {
   }
 
   @Test
-  void listensOnSeveralAddressesAndTellsThePortsItGot() throws IOException {
+  void listensOnSeveralAddressesAndReportsTheAssignedPorts() throws IOException {
     exports.add("vol", new SimDisk("disk", 1 << 20), "");
     try (NbdServer server =
         start("127.0.0.1:0", "[::1]:0", ":0", "unix:" + directory.resolve("s"))) {
@@ -82,7 +82,7 @@ class NbdServerTest {
   }
 
   @Test
-  void aSocketOnWhichNobodyListensIsReplaced() throws IOException {
+  void aStaleSocketIsReplaced() throws IOException {
     exports.add("vol", new SimDisk("disk", 1 << 20), "");
     Path path = directory.resolve("s");
     try (var dead = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
@@ -96,7 +96,7 @@ class NbdServerTest {
   }
 
   @Test
-  void aSocketOnWhichSomebodyListensIsLeftAlone() throws IOException {
+  void aSocketInUseIsNotReplaced() throws IOException {
     exports.add("vol", new SimDisk("disk", 1 << 20), "");
     Path path = directory.resolve("s");
     try (NbdServer first = start("unix:" + path)) {
@@ -108,7 +108,7 @@ class NbdServerTest {
   }
 
   @Test
-  void whatIsNoSocketIsLeftAlone() throws IOException {
+  void aFileThatIsNotASocketIsNotReplaced() throws IOException {
     Path path = directory.resolve("data");
     Files.writeString(path, "precious");
     assertThatThrownBy(() -> start("unix:" + path))
@@ -132,7 +132,7 @@ class NbdServerTest {
   }
 
   @Test
-  void garbageIsLoggedOnceWithThePeerAndHarmsNobody() throws IOException {
+  void garbageIsLoggedOnceWithThePeerAndAffectsNoOtherClient() throws IOException {
     exports.add("vol", new SimDisk("disk", 1 << 20), "");
     Logger logger = (Logger) LoggerFactory.getLogger("io.mirrorctl.nbd");
     var lines = new ListAppender<ILoggingEvent>();
@@ -220,7 +220,7 @@ class NbdServerTest {
   }
 
   @Test
-  void anExportBecomesReadOnlyWhenNobodyIsConnectedWhoMayWrite() throws IOException {
+  void anExportBecomesReadOnlyWhenNoWriterIsConnected() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
     try (var server = TestServer.start().with("vol", disk)) {
       try (RawClient writer = server.client("vol", true)) {

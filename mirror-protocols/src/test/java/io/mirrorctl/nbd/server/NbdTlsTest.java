@@ -4,7 +4,7 @@ import static java.nio.file.StandardCopyOption.REPLACE_EXISTING;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.HostProgram;
@@ -33,7 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class NbdTlsTest {
   private static final int SIZE = 8 << 20;
 
@@ -57,7 +57,8 @@ class NbdTlsTest {
   }
 
   /**
-   * Returns the directory with the files that a client without a certificate needs to verify the server.
+   * Returns the directory with the files that a client without a certificate needs to verify the
+   * server.
    */
   private Path anonymous() throws IOException {
     Path pki = Files.createDirectory(directory.resolve("anonymous"));
@@ -72,7 +73,7 @@ class NbdTlsTest {
   // ---- what the server reveals without TLS
 
   @Test
-  void aServerThatRequiresTlsTellsNothingBefore() throws IOException {
+  void aServerThatRequiresTlsRevealsNothingBeforeTheHandshake() throws IOException {
     try (var server = server(tls(Mode.REQUIRE))) {
       try (RawClient client = RawClient.greeted(server.address())) {
         for (int option :
@@ -108,7 +109,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void plainTextSentBehindTheRequestForTlsIsNotTaken() throws IOException {
+  void plainTextSentAfterStartTlsIsRejected() throws IOException {
     for (Mode mode : new Mode[] {Mode.ALLOW, Mode.REQUIRE}) {
       try (var server = server(tls(mode));
           RawClient client = RawClient.greeted(server.address())) {
@@ -127,7 +128,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void whatWasAgreedInPlainTextIsForgottenWithTls() throws Exception {
+  void optionsNegotiatedInPlainTextAreResetByTls() throws Exception {
     SSLContext context = SSLContext.getInstance("TLSv1.3");
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.ALLOW));
@@ -145,7 +146,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void whatIsNotTlsBehindTheAcknowledgementEndsTheConnection() throws IOException {
+  void nonTlsDataAfterTheAcknowledgementClosesTheConnection() throws IOException {
     try (var server = server(tls(Mode.REQUIRE));
         RawClient client = RawClient.greeted(server.address())) {
       assertThat(client.option(Nbd.OPT_STARTTLS, new byte[1]).getLast().type())
@@ -178,7 +179,7 @@ class NbdTlsTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"TLSv1.2", "TLSv1.3"})
-  void bothVersionsOfTlsAreSpoken(String version) throws Exception {
+  void bothTlsVersionsAreSupported(String version) throws Exception {
     SSLContext context = SSLContext.getInstance(version);
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.REQUIRE));
@@ -190,7 +191,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void renewedCertificatesAreShownAsSoonAsTheyAreWhole() throws Exception {
+  void renewedCertificatesAreUsedAsSoonAsTheyAreComplete() throws Exception {
     var renewed = new Certificates(directory.resolve("renewed"), "localhost");
     Path certificate = directory.resolve("cert");
     Path key = directory.resolve("key");
@@ -362,7 +363,7 @@ class NbdTlsTest {
   }
 
   @Test
-  void keysOfEveryUsualKindAreTaken() throws Exception {
+  void keysOfEveryCommonTypeAreAccepted() throws Exception {
     for (String kind : Arrays.asList("ec -pkeyopt ec_paramgen_curve:P-256", "ed25519")) {
       Path key = directory.resolve("key");
       Path certificate = directory.resolve("cert");

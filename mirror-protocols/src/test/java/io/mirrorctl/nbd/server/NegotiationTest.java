@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
@@ -19,7 +19,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class NegotiationTest {
   private static final long SIZE = 8 << 20;
   private static final byte[] NOTHING = {};
@@ -43,7 +43,7 @@ class NegotiationTest {
   }
 
   @Test
-  void clientFlagsNobodyKnowsEndTheConnection() throws IOException {
+  void unknownClientFlagsCloseTheConnection() throws IOException {
     try (RawClient client = RawClient.connect(server.address())) {
       client.greeting();
       client.send(out -> out.writeInt(RawClient.BOTH_FLAGS | 4));
@@ -107,7 +107,7 @@ class NegotiationTest {
   }
 
   @Test
-  void infoTellsAllThatWasAskedAndLeavesTheClientInTheHandshake() throws IOException {
+  void infoReturnsAllRequestedItemsAndStaysInTheHandshake() throws IOException {
     try (RawClient client = greeted()) {
       List<OptionReply> replies =
           client.option(
@@ -152,7 +152,7 @@ class NegotiationTest {
   }
 
   @Test
-  void anUnknownExportIsAnErrorAfterWhichTheClientMayGoOn() throws IOException {
+  void anUnknownExportIsAnErrorAfterWhichTheClientMayContinue() throws IOException {
     try (RawClient client = greeted()) {
       assertThat(client.go("nope").getLast().type()).isEqualTo(Nbd.REP_ERR_UNKNOWN);
       assertThat(client.go("vol0").getLast().type()).isEqualTo(Nbd.REP_ACK);
@@ -212,7 +212,7 @@ class NegotiationTest {
   }
 
   @Test
-  void optionsNobodyKnowsAreUnsupportedWhateverTheirData() throws IOException {
+  void unknownOptionsAreUnsupportedWhateverTheirData() throws IOException {
     try (RawClient client = greeted()) {
       for (int option : new int[] {Nbd.OPT_PEEK_EXPORT, 4711, -1}) {
         assertThat(client.option(option)).isEqualTo(Nbd.REP_ERR_UNSUP);
@@ -223,7 +223,7 @@ class NegotiationTest {
   }
 
   @Test
-  void aLargeOptionIsReadPastAndAnAbsurdOneEndsTheConnection() throws IOException {
+  void aLargeOptionIsSkippedAndAnOversizedOneClosesTheConnection() throws IOException {
     try (RawClient client = greeted()) {
       assertThat(client.option(Nbd.OPT_GO, new byte[100_000]).getLast().type())
           .isEqualTo(Nbd.REP_ERR_TOO_BIG);

@@ -3,11 +3,11 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -28,10 +28,8 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/**
- * Tests the server with common third-party NBD clients.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests the server with common third-party NBD clients. */
+@Timeout(TestTimeout.SECONDS)
 class RealClientsTest {
   private static final int SIZE = 32 << 20;
 
@@ -133,7 +131,8 @@ class RealClientsTest {
   }
 
   /**
-   * Runs a Python script with a connected libnbd handle {@code h}, whose client-side checks are disabled.
+   * Runs a Python script with a connected libnbd handle {@code h}, whose client-side checks are
+   * disabled.
    */
   private void python(String export, String script) throws Exception {
     String prelude =
@@ -155,8 +154,8 @@ class RealClientsTest {
         h = handle()
         """
             .formatted(server.uri(export));
-    HostNeeds.requirePythonModule("nbd");
-    HostProgram.run(HostNeeds.PYTHON, "-c", prelude + script);
+    HostPrerequisites.requirePythonModule("nbd");
+    HostProgram.run(HostPrerequisites.PYTHON, "-c", prelude + script);
   }
 
   @Test
@@ -262,7 +261,7 @@ class RealClientsTest {
   }
 
   @Test
-  void libnbdSeesErrorsOfTheDeviceAndGoesOn() throws Exception {
+  void libnbdSeesDeviceErrorsAndContinues() throws Exception {
     disk.inject(SimFault.reads(SectorRange.ofLength(16, 8), IoFailure.MEDIUM));
     disk.inject(SimFault.writes(SectorRange.ofLength(100, 8), IoFailure.NO_SPACE));
     python(

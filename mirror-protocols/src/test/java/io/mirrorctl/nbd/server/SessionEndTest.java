@@ -4,10 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.RawClient;
 import java.io.IOException;
@@ -22,10 +22,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/**
- * Tests how sessions end, and how that affects later sessions.
- */
-@Timeout(GiveUp.SECONDS)
+/** Tests how sessions end, and how that affects later sessions. */
+@Timeout(TestTimeout.SECONDS)
 class SessionEndTest {
   private static final int SIZE = 4 << 20;
 
@@ -47,9 +45,10 @@ class SessionEndTest {
   }
 
   /**
-   * Restarts the server with a short timeout, so that a connection that has to wait for others is soon refused.
+   * Restarts the server with a short timeout, so that a connection that has to wait for others is
+   * soon refused.
    */
-  private void startAnewWithoutPatience() {
+  private void restartWithShortTimeout() {
     server.close();
     start(Duration.ofSeconds(3));
   }
@@ -75,8 +74,8 @@ class SessionEndTest {
   }
 
   @Test
-  void aClosedConnectionGivesUpItsWritesThatHaveNotBegun() throws Exception {
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+  void aClosedConnectionAbandonsItsUnstartedWrites() throws Exception {
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       client.sendWrite(0, 2, 4096, filled(2));
@@ -93,8 +92,8 @@ class SessionEndTest {
   }
 
   @Test
-  void requestsBehindTheHeldOnesAreGivenUpToo() throws Exception {
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+  void requestsQueuedBehindBlockedOnesAreAbandonedToo() throws Exception {
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       for (int i = 0; i < 20; i++) {
         client.sendWrite(0, i, 4096L * i, filled(1));
@@ -110,13 +109,11 @@ class SessionEndTest {
     }
   }
 
-  /**
-   * R9: a delayed write reaches the disk after its client has reconnected and written again.
-   */
+  /** R9: a delayed write reaches the disk after its client has reconnected and written again. */
   @Test
   void aNewConnectionWaitsForTheWritesOfAClosedOne() throws Exception {
-    startAnewWithoutPatience();
-    Hold hold = Hold.uninterruptible(disk, SessionEndTest::isWrite);
+    restartWithShortTimeout();
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -130,7 +127,7 @@ class SessionEndTest {
 
   @Test
   void aNewConnectionComesInAsSoonAsTheWritesHaveEnded() throws Exception {
-    Hold hold = Hold.uninterruptible(disk, SessionEndTest::isWrite);
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -154,9 +151,9 @@ class SessionEndTest {
   }
 
   @Test
-  void anExportNameIsHeldBackTooAndThenTurnedAway() throws Exception {
-    startAnewWithoutPatience();
-    Hold hold = Hold.uninterruptible(disk, SessionEndTest::isWrite);
+  void anExportNameOptionAlsoWaitsAndIsThenRefused() throws Exception {
+    restartWithShortTimeout();
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -169,8 +166,9 @@ class SessionEndTest {
   }
 
   @Test
-  void readsOfAClosedConnectionHoldNobodyBack() throws Exception {
-    Hold hold = Hold.uninterruptible(disk, operation -> operation.offset() == 0);
+  void readsOfAClosedConnectionDelayNoNewConnection() throws Exception {
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(disk, operation -> operation.offset() == 0);
     try (RawClient client = client()) {
       client.sendRequest(0, Nbd.CMD_READ, 1, 0, 4096);
       hold.awaitHeld(1);
@@ -182,9 +180,9 @@ class SessionEndTest {
   }
 
   @Test
-  void aConnectionThatMayBeClosedBehindItsBacklogHoldsNewOnesBack() throws Exception {
-    startAnewWithoutPatience();
-    Hold hold = Hold.uninterruptible(disk, SessionEndTest::isWrite);
+  void aConnectionWhoseBacklogMayHideADisconnectDelaysNewOnes() throws Exception {
+    restartWithShortTimeout();
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       for (int i = 0; i < 6; i++) {
         client.sendWrite(0, i, 4096L * i, filled(i + 1));
@@ -204,8 +202,8 @@ class SessionEndTest {
   }
 
   @Test
-  void connectionsThatAreThereHoldNobodyBack() throws Exception {
-    Hold hold = Hold.uninterruptible(disk, SessionEndTest::isWrite);
+  void openConnectionsDelayNoNewConnection() throws Exception {
+    DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient first = client()) {
       first.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -219,9 +217,7 @@ class SessionEndTest {
     }
   }
 
-  /**
-   * Covers R9, in which a delayed write reaches the disk after its client has reconnected.
-   */
+  /** Covers R9, in which a delayed write reaches the disk after its client has reconnected. */
   @Test
   void aWriteNeverLandsAfterItsConnectionWasReplaced() throws Exception {
     var random = new Random(1);
@@ -252,9 +248,9 @@ class SessionEndTest {
   }
 
   @Test
-  void aGoodbyeDoesNotGiveUpWritesAndNewConnectionsWaitForThem() throws Exception {
-    startAnewWithoutPatience();
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+  void aCleanDisconnectKeepsItsWritesAndNewConnectionsWaitForThem() throws Exception {
+    restartWithShortTimeout();
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -271,7 +267,7 @@ class SessionEndTest {
 
   @Test
   void removingAnExportFinishesItsRequestsAndThenClosesItsConnections() throws Exception {
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client();
         RawClient idle = client();
         var threads = Executors.newSingleThreadExecutor()) {
@@ -299,7 +295,7 @@ class SessionEndTest {
   }
 
   @Test
-  void aClientThatGoesOnAndOnDoesNotKeepAnExportFromBeingRemoved() throws Exception {
+  void aContinuouslyBusyClientDoesNotPreventRemovingAnExport() throws Exception {
     try (RawClient client = client();
         var threads = Executors.newSingleThreadExecutor()) {
       var flood =
@@ -322,8 +318,8 @@ class SessionEndTest {
   }
 
   @Test
-  void removingAnExportGivesUpWhatTakesTooLong() throws Exception {
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+  void removingAnExportAbandonsRequestsThatTakeTooLong() throws Exception {
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
@@ -340,7 +336,7 @@ class SessionEndTest {
 
   @Test
   void closingTheServerFinishesRequestsAndEndsEveryConnection() throws Exception {
-    Hold hold = Hold.interruptible(disk, SessionEndTest::isWrite);
+    DiskOperationGate hold = DiskOperationGate.interruptible(disk, SessionEndTest::isWrite);
     try (RawClient busy = client();
         RawClient greeted = RawClient.greeted(server.address());
         RawClient silent = RawClient.connect(server.address());

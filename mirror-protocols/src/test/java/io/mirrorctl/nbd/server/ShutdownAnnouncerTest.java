@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Timeouts;
@@ -15,7 +15,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class ShutdownAnnouncerTest {
   private static final Duration REBUILD_WAIT = Duration.ofMinutes(1);
 

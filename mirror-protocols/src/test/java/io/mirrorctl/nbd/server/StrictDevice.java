@@ -11,9 +11,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
 
-/**
- * A zero-filled device that records every change and every call that it should not receive.
- */
+/** A zero-filled device that records every change and every call that it should not receive. */
 public final class StrictDevice implements BlockDevice {
   public static final int SIZE = 1 << 20;
   public static final int BLOCK = 512;
@@ -21,6 +19,7 @@ public final class StrictDevice implements BlockDevice {
 
   /**
    * A change to the device.
+   *
    * @param hash the hash of a write's data
    */
   public record Change(int command, long offset, long length, boolean durable, int hash) {}
@@ -28,9 +27,7 @@ public final class StrictDevice implements BlockDevice {
   private final List<Change> changes = new ArrayList<>();
   private final List<String> offences = new ArrayList<>();
 
-  /**
-   * Returns the changes since the last call.
-   */
+  /** Returns the changes since the last call. */
   public synchronized List<Change> takeChanges() {
     List<Change> taken = List.copyOf(changes);
     changes.clear();

@@ -4,7 +4,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.SharedReader;
+import io.mirrorctl.net.MultiConnectionReader;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -14,9 +14,7 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 
-/**
- * A server on its own Unix socket, with timeouts that are long enough for a slow machine.
- */
+/** A server on its own Unix socket, with timeouts that are long enough for a slow machine. */
 public final class TestServer implements Closeable {
   private final Path directory;
   public final NbdExports exports = new NbdExports();
@@ -37,12 +35,14 @@ public final class TestServer implements Closeable {
   }
 
   public static TestServer start(UnaryOperator<NbdServerConfig> changes) {
-    return start(changes, SharedReader.defaultThreshold());
+    return start(changes, MultiConnectionReader.defaultThreshold());
   }
 
   /**
    * Starts a server.
-   * @param many the number of busy connections at which a single thread starts to read from all of them
+   *
+   * @param many the number of busy connections at which a single thread starts to read from all of
+   *     them
    */
   public static TestServer start(UnaryOperator<NbdServerConfig> changes, int many) {
     try {
@@ -61,9 +61,7 @@ public final class TestServer implements Closeable {
     return server.addresses().getFirst();
   }
 
-  /**
-   * Returns the URI of an export, for programs that accept URIs.
-   */
+  /** Returns the URI of an export, for programs that accept URIs. */
   public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("socket"));
   }

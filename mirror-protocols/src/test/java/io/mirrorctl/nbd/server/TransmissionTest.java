@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -32,7 +32,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class TransmissionTest {
   private static final int SIZE = 40 << 20;
   private static final int FUA = Nbd.CMD_FLAG_FUA;
@@ -66,7 +66,7 @@ class TransmissionTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void whatWasWrittenIsRead(boolean structured) throws IOException {
+  void writtenDataIsReadBack(boolean structured) throws IOException {
     try (RawClient client = client(structured)) {
       for (int length : new int[] {512, 4096, 65536, 1 << 20, 32 << 20}) {
         byte[] data = pattern(length, length);
@@ -82,7 +82,7 @@ class TransmissionTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void forcedUnitAccessMakesEveryChangeDurableAndIsTakenEverywhere(boolean structured)
+  void forcedUnitAccessMakesEveryChangeDurableAndIsAcceptedOnAllCommands(boolean structured)
       throws IOException {
     try (RawClient client = client(structured)) {
       client.sendWrite(FUA, 1, 0, pattern(4096, 1));
@@ -143,7 +143,7 @@ class TransmissionTest {
   }
 
   @Test
-  void zeroesThatCannotBeFastAreRefusedWithNotSupported() throws IOException {
+  void impossibleFastZeroingIsRefusedWithNotSupported() throws IOException {
     try (RawClient client = client(true)) {
       disk.features(Set.of());
       client.sendRequest(Nbd.CMD_FLAG_FAST_ZERO, Nbd.CMD_WRITE_ZEROES, 1, 0, SIZE);
@@ -157,7 +157,7 @@ class TransmissionTest {
   }
 
   @Test
-  void trimIsADiscardAndOnlyWhereItWasOffered() throws IOException {
+  void trimDiscardsOnlyIfItWasAdvertised() throws IOException {
     try (RawClient client = client(false)) {
       client.sendRequest(0, Nbd.CMD_TRIM, 1, 8192, 4096);
       assertThat(client.error(1)).isZero();
@@ -172,7 +172,7 @@ class TransmissionTest {
   }
 
   @Test
-  void cacheReadsTheRangeAndTellsItsErrors() throws IOException {
+  void cacheReadsTheRangeAndReportsErrors() throws IOException {
     try (RawClient client = client(true)) {
       client.sendRequest(0, Nbd.CMD_CACHE, 1, 4096, (2 << 20) + 512);
       assertThat(client.error(1)).isZero();
@@ -252,7 +252,7 @@ class TransmissionTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void requestsOfNothingAreServedAndChangeNothing(boolean structured) throws IOException {
+  void emptyRequestsSucceedAndChangeNothing(boolean structured) throws IOException {
     try (RawClient client = client(structured)) {
       client.sendRequest(0, Nbd.CMD_WRITE, 1, 4096, 0);
       assertThat(client.error(1)).isZero();
@@ -267,7 +267,8 @@ class TransmissionTest {
   }
 
   /**
-   * Tests each kind of invalid request header and its error code, with and without structured replies.
+   * Tests each kind of invalid request header and its error code, with and without structured
+   * replies.
    */
   @ParameterizedTest
   @CsvSource({
@@ -311,7 +312,7 @@ class TransmissionTest {
     "0, 4711, 0, 0, 22",
     "0, 65535, -1, 4294967295, 22",
   })
-  void wrongRequestsGetTheirErrorAndTheConnectionGoesOn(
+  void invalidRequestsFailAndTheConnectionStaysOpen(
       int flags, int type, long offset, long length, int error) throws IOException {
     for (boolean structured : new boolean[] {false, true}) {
       try (RawClient client = client(structured)) {
@@ -354,7 +355,7 @@ class TransmissionTest {
   }
 
   @Test
-  void whatIsNoRequestEndsTheConnection() throws IOException {
+  void aMalformedRequestClosesTheConnection() throws IOException {
     try (RawClient client = client(true)) {
       client.send(new byte[28]);
       client.assertClosed();
@@ -362,7 +363,7 @@ class TransmissionTest {
   }
 
   @Test
-  void aReadOnlyExportRefusesChangesAndReads() throws IOException {
+  void aReadOnlyExportRefusesWritesButServesReads() throws IOException {
     disk.features(EnumSet.of(DeviceFeature.READ_ONLY));
     try (RawClient client = client(true)) {
       client.sendWrite(0, 1, 0, new byte[4096]);
@@ -417,10 +418,11 @@ class TransmissionTest {
   }
 
   /**
-   * A disk reports lost writes only once, but any of the connections may have written the lost data.
+   * A disk reports lost writes only once, but any of the connections may have written the lost
+   * data.
    */
   @Test
-  void everyConnectionHearsOnceThatUnflushedWritesWereLost() throws IOException {
+  void lostUnflushedWritesAreReportedOnceToEveryConnection() throws IOException {
     try (RawClient one = client(true);
         RawClient two = client(false)) {
       for (RawClient client : List.of(one, two)) {
@@ -440,7 +442,7 @@ class TransmissionTest {
   }
 
   @Test
-  void aBugInTheDeviceIsAnErrorOfTheRequestAlone() throws IOException {
+  void aBugInTheDeviceFailsOnlyTheRequest() throws IOException {
     try (RawClient client = client(true)) {
       for (Throwable bug : List.of(new IllegalStateException("bug"), new AssertionError("bug"))) {
         disk.hook(_ -> {
@@ -503,7 +505,7 @@ class TransmissionTest {
   }
 
   @Test
-  void aGoodbyeIsGrantedOnlyWhenAllRequestsAreAnswered() throws IOException {
+  void aDisconnectWaitsUntilAllRequestsAreAnswered() throws IOException {
     var gate = new CountDownLatch(1);
     disk.hook(_ -> awaitUninterruptibly(gate));
     try (RawClient client = client(true)) {

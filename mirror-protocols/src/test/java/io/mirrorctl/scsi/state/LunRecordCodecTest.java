@@ -14,9 +14,7 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class LunRecordCodecTest {
-  /**
-   * The example record, in the format of docs/reference/formats.md.
-   */
+  /** The example record, in the format of docs/reference/formats.md. */
   private static final String TEXT =
       """
       mirrorctl-lun 1
@@ -59,7 +57,7 @@ class LunRecordCodecTest {
   }
 
   @Test
-  void aNameCannotPassForMoreThanAName() throws IOException {
+  void aNameCannotInjectOtherFields() throws IOException {
     var odd =
         new Registrant(
             new InitiatorPort("a b%\nreservation 3\u00e9", 1), new TargetPort("t", 65535));
@@ -75,12 +73,12 @@ class LunRecordCodecTest {
   }
 
   @Test
-  void whatIsNotKnownIsRefusedAndNotDropped() {
+  void unknownContentIsRefusedAndNotDropped() {
     refused(TEXT + "colour blue\n", "line 18 was not expected: \"colour blue\"");
     refused(
         TEXT.replace("generation", "colour blue\ngeneration"), "line 7 should be \"generation\"");
     refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: 3 values, not 2");
-    refused(TEXT.replace("modes true false", "modes true maybe"), "it is not in the format");
+    refused(TEXT.replace("modes true false", "modes true maybe"), "is not in the format");
     refused(TEXT.replace("reservation 3", "reservation 4"), "reservation of unknown type 4");
     refused(TEXT.replace("change PREEMPT", "change PAINT"), "PAINT");
     refused(TEXT.replace("preferred 2", "preferred 0"), "port group 0");
@@ -90,7 +88,7 @@ class LunRecordCodecTest {
   }
 
   @Test
-  void aReservationOfSomebodyWhoIsNotRegisteredIsRefused() {
+  void aReservationWithAnUnregisteredHolderIsRefused() {
     refused(
         TEXT.replaceAll("registration f.*\n", ""), "a reservation whose holder is not registered");
     refused(TEXT.replaceAll("reservation 3 .*", "reservation 3 all"), "EXCLUSIVE_ACCESS held by");

@@ -26,13 +26,11 @@ public final class LunRecords {
           ModeSettings.DEFAULT,
           Optional.empty(),
           Reservations.NONE,
-          SessionHolds.NONE,
+          SessionReservations.NONE,
           HeadRoles.NONE,
           new Change(Cause.START, Optional.empty()));
 
-  /**
-   * A record in which every field is set.
-   */
+  /** A record in which every field is set. */
   static final LunRecord FULL =
       new LunRecord(
           7,
@@ -45,7 +43,8 @@ public final class LunRecords {
               ImmutableMap.of(ALICE.registrant(), 0xabcL, BOB.registrant(), -1L),
               Optional.of(
                   new Held(ReservationType.EXCLUSIVE_ACCESS, Optional.of(BOB.registrant())))),
-          new SessionHolds(Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
+          new SessionReservations(
+              Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
           new HeadRoles(Optional.of(2), Optional.of(new HeadRoles.Master(1, 0x77))),
           new Change(Cause.PREEMPT, Optional.of(BOB)));
 
@@ -55,9 +54,7 @@ public final class LunRecords {
     return new NexusSession(new Registrant(new InitiatorPort(initiator, isid), PORT), 0x77, number);
   }
 
-  /**
-   * Returns a change with the given cause, made by the given nexus.
-   */
+  /** Returns a change with the given cause, made by the given nexus. */
   public static Change by(Cause cause, NexusSession who) {
     return new Change(cause, Optional.of(who));
   }

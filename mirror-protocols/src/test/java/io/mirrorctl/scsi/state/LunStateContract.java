@@ -8,8 +8,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import java.util.List;
 import java.util.Optional;
@@ -20,31 +20,21 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 
-/**
- * Tests the contract of {@link LunState}, with one head or two.
- */
+/** Tests the contract of {@link LunState}, with one head or two. */
 public abstract class LunStateContract {
   private static final Reservations REGISTERED =
       new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());
 
-  /**
-   * Returns the state at the head that changes the records.
-   */
+  /** Returns the state at the head that changes the records. */
   protected abstract LunState here() throws Exception;
 
-  /**
-   * Returns the state at the head that executes commands, which may be the same head.
-   */
+  /** Returns the state at the head that executes commands, which may be the same head. */
   protected abstract LunState there() throws Exception;
 
-  /**
-   * Starts a task on a thread of the head that owns the given state.
-   */
+  /** Starts a task on a thread of the head that owns the given state. */
   protected abstract <T> CompletableFuture<T> begin(LunState at, Callable<T> work);
 
-  /**
-   * Returns whether the condition becomes true before any timeout expires.
-   */
+  /** Returns whether the condition becomes true before any timeout expires. */
   protected abstract boolean until(BooleanSupplier condition);
 
   private <T> T done(LunState at, Callable<T> work) throws Exception {
@@ -67,7 +57,7 @@ public abstract class LunStateContract {
   }
 
   @Test
-  void aChangeWaitsForWhomTheOldRecordLetInAndKeepsOthersOut() throws Exception {
+  void aChangeWaitsForAdmittedCommandsAndBlocksNewOnes() throws Exception {
     LunState here = here();
     LunState there = there();
     LunRecord old = done(there, there::enter);
@@ -86,7 +76,7 @@ public abstract class LunStateContract {
   }
 
   @Test
-  void listenersHearOfEachVersionBeforeACommandIsJudgedByIt() throws Exception {
+  void listenersSeeEachVersionBeforeACommandIsCheckedAgainstIt() throws Exception {
     LunState here = here();
     LunState there = there();
     long first = there.record().version();
@@ -109,7 +99,7 @@ public abstract class LunStateContract {
   }
 
   @Test
-  void aTransitionThatChangesNothingWaitsForNobodyUnlessItIsAReset() throws Exception {
+  void aNoOpTransitionDoesNotWaitUnlessItIsAReset() throws Exception {
     LunState here = here();
     LunState there = there();
     LunRecord now = done(there, there::enter);
@@ -121,11 +111,9 @@ public abstract class LunStateContract {
         .isEqualTo(now.version() + 1);
   }
 
-  /**
-   * The initiator closes its connection while its command is waiting.
-   */
+  /** The initiator closes its connection while its command is waiting. */
   @Test
-  void aChangeIsJudgedAgainWhenNothingElseRuns() throws Exception {
+  void aChangeIsReevaluatedOnceCommandsHaveDrained() throws Exception {
     LunState here = here();
     LunState there = there();
     LunRecord old = done(there, there::enter);
@@ -138,7 +126,7 @@ public abstract class LunStateContract {
                     by(Cause.CLEAR, ALICE),
                     record -> {
                       if (!connected.get()) {
-                        throw new Refusal(ScsiStatus.UNANSWERED);
+                        throw new ScsiStatusException(ScsiStatus.UNANSWERED);
                       }
                       return record.with(REGISTERED);
                     }));
@@ -146,16 +134,17 @@ public abstract class LunStateContract {
     connected.set(false);
     there.leave();
     assertThat(until(change::isDone)).isTrue();
-    assertThatThrownBy(change::get).hasCauseInstanceOf(Refusal.class);
+    assertThatThrownBy(change::get).hasCauseInstanceOf(ScsiStatusException.class);
     assertThat(done(there, there::enter)).isEqualTo(old);
     there.leave();
   }
 
   @Test
-  void theEndOfASessionFreesWhatItHeldAlone() throws Exception {
+  void theEndOfASessionReleasesOnlyWhatItHeld() throws Exception {
     LunState here = here();
     LunState there = there();
-    var holds = new SessionHolds(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
+    var holds =
+        new SessionReservations(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
     LunRecord held =
         done(here, () -> here.change(by(Cause.HOLD, ALICE), record -> record.with(holds)));
     assertThat(held.holds()).isEqualTo(holds);
@@ -165,6 +154,7 @@ public abstract class LunStateContract {
     var _ = here.ended(ALICE);
     assertThat(until(() -> there.record().holds().reserved().isEmpty())).isTrue();
     assertThat(there.record().holds())
-        .isEqualTo(new SessionHolds(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+        .isEqualTo(
+            new SessionReservations(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 }

@@ -12,8 +12,8 @@ import com.google.common.collect.ImmutableSet;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import java.io.IOException;
@@ -46,11 +46,11 @@ public class LunStateTest {
   @BeforeEach
   public void open() throws IOException {
     file = directory.resolve("lun");
-    state = LunState.open(new LunFile(file), IDENTITY, Env.system());
+    state = LunState.open(new FileLunStore(file), IDENTITY, Env.system());
   }
 
   @Test
-  void aChangeWaitsForWhomTheOldRecordLetIn() throws Exception {
+  void aChangeWaitsForAdmittedCommands() throws Exception {
     LunRecord old = state.tryEnter();
     FutureTask<LunRecord> change = begin(this::register);
     await().until(() -> closed(state));
@@ -66,7 +66,7 @@ public class LunStateTest {
   }
 
   @Test
-  void listenersKnowBeforeAnyCommandIsJudged() throws Exception {
+  void listenersAreNotifiedBeforeAnyCommandIsChecked() throws Exception {
     List<String> heard = new ArrayList<>();
     state.listen((old, now) ->
         heard.add("%d to %d, closed: %s".formatted(old.version(), now.version(), closed(state))));
@@ -75,7 +75,7 @@ public class LunStateTest {
   }
 
   @Test
-  void aTransitionThatChangesNothingWaitsForNobodyAndIsNotTold() throws Exception {
+  void aNoOpTransitionDoesNotWaitAndIsNotReported() throws Exception {
     state.listen((old, now) -> {
       throw new AssertionError("nothing has changed");
     });
@@ -85,9 +85,9 @@ public class LunStateTest {
             state.change(
                 by(Cause.RESERVE, ALICE),
                 record -> {
-                  throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+                  throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
                 }))
-        .isInstanceOf(Refusal.class);
+        .isInstanceOf(ScsiStatusException.class);
   }
 
   @Test
@@ -100,18 +100,19 @@ public class LunStateTest {
         by(Cause.HOLD, ALICE),
         record ->
             record.with(
-                new SessionHolds(Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
+                new SessionReservations(
+                    Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
 
-    LunRecord next = LunState.open(new LunFile(file), 2, Env.system()).record();
+    LunRecord next = LunState.open(new FileLunStore(file), 2, Env.system()).record();
     assertThat(next.reservations()).isEqualTo(REGISTERED);
     assertThat(next.modes()).isEqualTo(saved);
     assertThat(next.savedModes()).isEqualTo(saved);
-    assertThat(next.holds()).isEqualTo(SessionHolds.NONE);
+    assertThat(next.holds()).isEqualTo(SessionReservations.NONE);
     assertThat(next.identity()).isEqualTo(IDENTITY);
   }
 
   @Test
-  void whatCannotBeKeptIsRefusedAndHasNotHappened() throws Exception {
+  void aChangeThatCannotBeSavedIsRefusedAndHasNoEffect() throws Exception {
     Files.createDirectory(directory.resolve("lun.new"));
     assertThatThrownBy(this::register)
         .isInstanceOfSatisfying(
@@ -120,11 +121,9 @@ public class LunStateTest {
     assertThat(state.tryEnter()).isNotNull();
   }
 
-  /**
-   * The calling thread must not block, because it may also serve other units.
-   */
+  /** The calling thread must not block, because it may also serve other units. */
   @Test
-  void nobodyWaitsForTheStoreToHearThatHeHasToWait() throws Exception {
+  void tryEnterDoesNotBlockOnASlowStore() throws Exception {
     var saving = new CountDownLatch(1);
     var saved = new CountDownLatch(1);
     var slow =
@@ -154,12 +153,10 @@ public class LunStateTest {
     assertThat(change.get().reservations()).isEqualTo(REGISTERED);
   }
 
-  /**
-   * For example, an interrupt may arrive when the new file is already in place.
-   */
+  /** For example, an interrupt may arrive when the new file is already in place. */
   @Test
-  void whatWasRefusedHasNotHappenedAfterARestartEither() throws Exception {
-    var kept = new LunFile(file);
+  void aRefusedChangeHasNoEffectAfterARestart() throws Exception {
+    var kept = new FileLunStore(file);
     var failing =
         new LunStore() {
           private boolean failed;
@@ -188,9 +185,9 @@ public class LunStateTest {
   }
 
   @Test
-  void aBrokenRecordIsNotTakenForNone() throws Exception {
+  void aCorruptRecordIsNotTreatedAsMissing() throws Exception {
     Files.writeString(file, "mirrorctl-lun 9\n");
-    assertThatThrownBy(() -> LunState.open(new LunFile(file), IDENTITY, Env.system()))
+    assertThatThrownBy(() -> LunState.open(new FileLunStore(file), IDENTITY, Env.system()))
         .isInstanceOf(IOException.class)
         .hasMessageStartingWith(file + " cannot be used, so the reservations of this LUN")
         .hasMessageContaining("version 9");
@@ -202,7 +199,7 @@ public class LunStateTest {
     assertThat(state.restore()).as("it is there").isFalse();
     Files.delete(file);
     assertThat(state.restore()).isTrue();
-    assertThat(new LunFile(file).load()).contains(known);
+    assertThat(new FileLunStore(file).load()).contains(known);
 
     Files.delete(file);
     state.close();
@@ -210,9 +207,7 @@ public class LunStateTest {
     assertThat(file).doesNotExist();
   }
 
-  /**
-   * A SANITIZE may still be recording its progress.
-   */
+  /** A SANITIZE may still be recording its progress. */
   @Test
   void aUnitThatIsClosedWritesNoRecord() throws Exception {
     state.close();
@@ -220,30 +215,30 @@ public class LunStateTest {
 
     assertThatThrownBy(this::register)
         .isInstanceOfSatisfying(
-            Refusal.class, e -> assertThat(e.status()).isEqualTo(ScsiStatus.BUSY));
+            ScsiStatusException.class, e -> assertThat(e.status()).isEqualTo(ScsiStatus.BUSY));
     assertThat(file).doesNotExist();
   }
 
   @Test
-  void aDiskThatKeepsACommandStopsNeitherOthersNorTheChangeForEver() throws Exception {
+  void aHungCommandBlocksNeitherOtherCommandsNorAChangeForever() throws Exception {
     Env env = withoutWaiting();
-    LunState unit = LunState.open(new LunFile(file), IDENTITY, env);
+    LunState unit = LunState.open(new FileLunStore(file), IDENTITY, env);
     unit.tryEnter();
     assertThatThrownBy(
             () -> unit.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)))
         .isInstanceOfSatisfying(
-            Refusal.class, e -> assertThat(e.status()).isEqualTo(ScsiStatus.BUSY));
+            ScsiStatusException.class, e -> assertThat(e.status()).isEqualTo(ScsiStatus.BUSY));
     assertThat(unit.record().reservations()).isEqualTo(Reservations.NONE);
     assertThat(unit.tryEnter()).isNotNull();
   }
 
   @Test
-  void theEndOfASessionFreesWhatItHeldAlone() throws Exception {
+  void theEndOfASessionReleasesOnlyWhatItHeld() throws Exception {
     state.change(
         by(Cause.HOLD, ALICE),
         record ->
             record.with(
-                new SessionHolds(
+                new SessionReservations(
                     Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty())));
     state.tryEnter(); // Another command is in flight at the device.
     var _ =
@@ -251,10 +246,11 @@ public class LunStateTest {
     assertThat(state.record().holds().reserved()).contains(ALICE);
     var _ = state.ended(ALICE);
     assertThat(state.record().holds())
-        .isEqualTo(new SessionHolds(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+        .isEqualTo(
+            new SessionReservations(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 
-  private LunRecord register() throws Refusal, InterruptedException {
+  private LunRecord register() throws ScsiStatusException, InterruptedException {
     return state.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED));
   }
 
@@ -272,9 +268,7 @@ public class LunStateTest {
     return task;
   }
 
-  /**
-   * Returns an environment in which waiting advances the time immediately.
-   */
+  /** Returns an environment in which waiting advances the time immediately. */
   public static Env withoutWaiting() {
     var now = new AtomicLong();
     var timer =

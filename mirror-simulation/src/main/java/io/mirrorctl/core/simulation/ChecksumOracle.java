@@ -17,11 +17,17 @@ import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
- * A test oracle that checks invariant I13 on the raw bytes of the disks: if the checksum of a block is valid, every in-sync member holds a block with that checksum. The oracle shares no code with the implementation under test.
+ * A test oracle that checks invariant I13 on the raw bytes of the disks: if the checksum of a block
+ * is valid, every in-sync member holds a block with that checksum. The oracle shares no code with
+ * the implementation under test.
  *
- * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as dirty or the block's checksum page as outdated. Third, the newest valid copy of the checksum page contains the checksum.
+ * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
+ * checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as
+ * dirty or the block's checksum page as outdated. Third, the newest valid copy of the checksum page
+ * contains the checksum.
  *
- * <p>The oracle caches what it has read until it is notified that a disk has {@linkplain #changed changed}.
+ * <p>The oracle caches what it has read until it is notified that a disk has {@linkplain #changed
+ * changed}.
  *
  * <p>Threading: one thread.
  */
@@ -81,7 +87,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Checks invariant I13. If the invariant is violated, throws an error that names the block and the disk.
+   * Checks invariant I13. If the invariant is violated, throws an error that names the block and
+   * the disk.
    */
   public void check(List<SimDisk> inSync) {
     check(inSync, (_, _) -> false);
@@ -114,15 +121,14 @@ public final class ChecksumOracle {
     return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
   }
 
-  /**
-   * Returns whether the given number of blocks at the start of the array have a valid checksum.
-   */
+  /** Returns whether the given number of blocks at the start of the array have a valid checksum. */
   public boolean isCovered(List<SimDisk> inSync, int blocks) {
     return Arrays.stream(Arrays.copyOf(values(inSync), blocks)).allMatch(value -> value != 0);
   }
 
   /**
-   * Returns whether the members have checksums, no bitmap bit is set, and no checksum page is marked as outdated.
+   * Returns whether the members have checksums, no bitmap bit is set, and no checksum page is
+   * marked as outdated.
    */
   public boolean isUnmarked(List<SimDisk> inSync) {
     return layout(inSync)
@@ -131,7 +137,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Returns the valid checksum of each block, or 0 for a block without a valid checksum. The result is empty if the array has no checksums.
+   * Returns the valid checksum of each block, or 0 for a block without a valid checksum. The result
+   * is empty if the array has no checksums.
    */
   private int[] values(List<SimDisk> inSync) {
     Layout layout = layout(inSync).orElse(null);
@@ -172,7 +179,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Returns the checksum pages that are marked as outdated. If no member has a valid copy of a slot's marks, all pages count as marked.
+   * Returns the checksum pages that are marked as outdated. If no member has a valid copy of a
+   * slot's marks, all pages count as marked.
    */
   private BitSet marked(List<SimDisk> inSync, Layout layout) {
     var marked = new BitSet();

@@ -29,7 +29,8 @@ public final class SectorOracle {
   private final AtomicIntegerArray seen;
 
   /**
-   * A flag for each sector, which is 1 if the version that reads have returned may still be lost; see {@link #torn}.
+   * A flag for each sector, which is 1 if the version that reads have returned may still be lost;
+   * see {@link #torn}.
    */
   private final AtomicIntegerArray torn;
 
@@ -80,14 +81,18 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that the node that was writing this sector died. If a member is lost too, data of the interrupted write may be lost even though reads have already returned it. Invariant I10 does not cover this double fault.
+   * Records that the node that was writing this sector died. If a member is lost too, data of the
+   * interrupted write may be lost even though reads have already returned it. Invariant I10 does
+   * not cover this double fault.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that a member, or a part of a member, is lost. Data of unacknowledged writes may then be lost even though reads have already returned it. Invariant I10 does not cover this double fault.
+   * Records that a member, or a part of a member, is lost. Data of unacknowledged writes may then
+   * be lost even though reads have already returned it. Invariant I10 does not cover this double
+   * fault.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -97,7 +102,10 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, but more precisely. The process must have died, no read may be in flight, and the contents of the members must be known. Only data that the lost member had and the remaining member lacks may be lost.
+   * Records the loss of a member like {@link #memberLost()}, but more precisely. The process must
+   * have died, no read may be in flight, and the contents of the members must be known. Only data
+   * that the lost member had and the remaining member lacks may be lost.
+   *
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
    */
@@ -114,7 +122,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Returns the number of member losses and power failures so far. A read that overlaps one of these events may return any older version.
+   * Returns the number of member losses and power failures so far. A read that overlaps one of
+   * these events may return any older version.
    */
   public int losses() {
     return losses.get();
@@ -156,9 +165,7 @@ public final class SectorOracle {
     }
   }
 
-  /**
-   * Returns, for each sector, the oldest version that a read may return if the read starts now.
-   */
+  /** Returns, for each sector, the oldest version that a read may return if the read starts now. */
   public int[] beforeRead(int first, int count) {
     int[] least = new int[count];
     for (int i = 0; i < count; i++) {
@@ -168,7 +175,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks the data that a read returned, and records its versions so that later reads must not return older versions.
+   * Checks the data that a read returned, and records its versions so that later reads must not
+   * return older versions.
    */
   public void checkRead(int first, byte[] data, int[] least) {
     for (int i = 0; i < least.length; i++) {
@@ -200,7 +208,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Returns a text that describes which data {@link #check} accepts. Two oracles that accept the same data return equal texts.
+   * Returns a text that describes which data {@link #check} accepts. Two oracles that accept the
+   * same data return equal texts.
    */
   public String accepted(int[] least) {
     StringBuilder accepted = new StringBuilder();

@@ -50,7 +50,8 @@ public final class SimDisk implements BlockDevice {
   @FunctionalInterface
   public interface Hook {
     /**
-     * Runs on the thread of each request, with no lock held and before the request has any effect. The hook may block, or throw an exception to fail the request.
+     * Runs on the thread of each request, with no lock held and before the request has any effect.
+     * The hook may block, or throw an exception to fail the request.
      */
     void before(SimOperation operation) throws IOException;
   }

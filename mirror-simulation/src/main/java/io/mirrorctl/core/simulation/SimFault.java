@@ -10,7 +10,8 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A fault for a {@link SimDisk}. A fault is created by a factory method of this class and activated by {@link SimDisk#inject}. By default a fault is permanent.
+ * A fault for a {@link SimDisk}. A fault is created by a factory method of this class and activated
+ * by {@link SimDisk#inject}. By default a fault is permanent.
  *
  * <p>Threading: configure a fault before injecting it; afterwards the disk's lock guards the fault.
  */

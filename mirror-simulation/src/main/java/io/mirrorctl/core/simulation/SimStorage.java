@@ -11,7 +11,9 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk. The content consists of the data that reads return, and the older versions to which a power cut may revert each unflushed sector. This class is not thread-safe; {@link SimDisk} guards it.
+ * The content of a simulated disk. The content consists of the data that reads return, and the
+ * older versions to which a power cut may revert each unflushed sector. This class is not
+ * thread-safe; {@link SimDisk} guards it.
  */
 final class SimStorage {
   static final int PAGE = 65536;

@@ -6,9 +6,9 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SectorOracle;
 import java.nio.ByteBuffer;
@@ -24,7 +24,11 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * A checker that verifies invariants I1 and I2 against the contents of the disks after every write that takes effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync members differ, each of those members must have the chunk's bit set in some bitmap slot. A member that has had a failure since it became in sync is exempt from the bitmap rule. Sectors in a member's bad-block log do not count as held by that member.
+ * A checker that verifies invariants I1 and I2 against the contents of the disks after every write
+ * that takes effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync
+ * members differ, each of those members must have the chunk's bit set in some bitmap slot. A member
+ * that has had a failure since it became in sync is exempt from the bitmap rule. Sectors in a
+ * member's bad-block log do not count as held by that member.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -32,7 +36,8 @@ final class BitmapInvariantChecker {
   /** A listener for changes to the set of members. */
   interface MembershipListener {
     /**
-     * Reports a change to the set of members, and throws if such a change is not allowed at this time.
+     * Reports a change to the set of members, and throws if such a change is not allowed at this
+     * time.
      */
     void membersChanged(String what, Predicate<SharedDisk> leavesOut);
   }
@@ -48,7 +53,8 @@ final class BitmapInvariantChecker {
   private final Map<SharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that a newer superblock on another member records as removed. These disks retain their last superblock, and their device numbers may have been reused.
+   * The disks that a newer superblock on another member records as removed. These disks retain
+   * their last superblock, and their device numbers may have been reused.
    */
   private final Set<SharedDisk> removed = new HashSet<>();
 
@@ -100,7 +106,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a superblock write to a returning disk only repeats the state that the in-sync members already record.
+   * Returns whether a superblock write to a returning disk only repeats the state that the in-sync
+   * members already record.
    */
   private boolean isCatchingUp(SharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -175,11 +182,13 @@ final class BitmapInvariantChecker {
   }
 
   private static boolean isInSync(Superblock superblock) {
-    return superblock.isActive() && !superblock.has(Feature.RECOVERY_OFFSET);
+    return superblock.isActive() && !superblock.has(SuperblockFeature.RECOVERY_OFFSET);
   }
 
   /**
-   * Checks that members with the same event count record the same roles (I5). After an incomplete membership change, some superblocks may still mark a member as leaving although that member has stayed.
+   * Checks that members with the same event count record the same roles (I5). After an incomplete
+   * membership change, some superblocks may still mark a member as leaving although that member has
+   * stayed.
    */
   private void checkRoles() {
     Map<Long, SharedDisk> byEvents = new HashMap<>();
@@ -229,7 +238,7 @@ final class BitmapInvariantChecker {
   List<SectorRange> held(SharedDisk disk, int start, int end) {
     Superblock own = superblock(disk).orElseThrow();
     BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
-    if (!own.has(Feature.BAD_BLOCKS)) {
+    if (!own.has(SuperblockFeature.BAD_BLOCKS)) {
       return all.ranges();
     }
     long place = (own.superOffset() + own.bblogOffset()) * 512;

@@ -10,9 +10,13 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A simulation scenario that crashes all hosts during or after a membership change, and then restarts one host with a single disk and {@code --run}.
+ * A simulation scenario that crashes all hosts during or after a membership change, and then
+ * restarts one host with a single disk and {@code --run}.
  *
- * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale. Both expectations are derived from the contents of the disks, not from the cluster's record in ZooKeeper.
+ * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk
+ * with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale.
+ * Both expectations are derived from the contents of the disks, not from the cluster's record in
+ * ZooKeeper.
  */
 final class BlackoutScenario {
   /** The time after which all sessions have expired and all requests have reached the disks. */
@@ -23,7 +27,7 @@ final class BlackoutScenario {
 
   private final SimulatedCluster world;
   private final Simulation simulation;
-  private final Consumer<Host> failMember;
+  private final Consumer<SimulatedHost> failMember;
   private boolean crashAtCommit;
 
   /**
@@ -31,14 +35,14 @@ final class BlackoutScenario {
    *
    * @param failMember simulates an operator who fails an arbitrary member from the given host
    */
-  BlackoutScenario(SimulatedCluster world, Consumer<Host> failMember) {
+  BlackoutScenario(SimulatedCluster world, Consumer<SimulatedHost> failMember) {
     this.world = world;
     this.simulation = world.simulation();
     this.failMember = failMember;
     world.servers().onCommit(this::committed);
   }
 
-  private void committed(MemoryServers.Done commit) {
+  private void committed(SimulatedZooKeeper.Done commit) {
     if (crashAtCommit && commit.ops().stream().anyMatch(op -> op.path().startsWith("/in-sync/"))) {
       crashAtCommit = false;
       world.trace().log("FAULT: all hosts crash at the commit of the in-sync record");
@@ -51,7 +55,7 @@ final class BlackoutScenario {
     StoreBackup backup = simulation.random().nextInt(3) == 0 ? backUpWhileDegraded() : null;
     crashAroundChange();
     recover(backup);
-    world.hosts().forEach(Host::restart);
+    world.hosts().forEach(SimulatedHost::restart);
   }
 
   private StoreBackup backUpWhileDegraded() {
@@ -123,7 +127,7 @@ final class BlackoutScenario {
    * reason if the start was refused.
    */
   private Optional<String> startFrom(SharedDisk disk) {
-    Host host = any(world.hosts());
+    SimulatedHost host = any(world.hosts());
     world.trace().log("%s returns with only %s", host.toString(), disk.name());
     host.restartWithOnly(disk);
     host.beginToServe();
@@ -137,7 +141,7 @@ final class BlackoutScenario {
   }
 
   private void crashAll() {
-    world.hosts().stream().filter(host -> !host.process().isKilled()).forEach(Host::crash);
+    world.hosts().stream().filter(host -> !host.process().isKilled()).forEach(SimulatedHost::crash);
   }
 
   private boolean areAllDown() {

@@ -24,9 +24,14 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * A checker that verifies invariants I13 and I14 during a simulation run of an array with checksums. After every write that takes effect, the valid checksums must match the data, both for all in-sync members together and for each member alone. No node may report correct data as corrupt.
+ * A checker that verifies invariants I13 and I14 during a simulation run of an array with
+ * checksums. After every write that takes effect, the valid checksums must match the data, both for
+ * all in-sync members together and for each member alone. No node may report correct data as
+ * corrupt.
  *
- * <p>The checker corrupts data only where valid checksums exist: in blocks that no client writes, and at the {@linkplain #end end} of the run. Without a valid checksum, the array may legitimately return or copy corrupt data, so there would be nothing to verify.
+ * <p>The checker corrupts data only where valid checksums exist: in blocks that no client writes,
+ * and at the {@linkplain #end end} of the run. Without a valid checksum, the array may legitimately
+ * return or copy corrupt data, so there would be nothing to verify.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
@@ -36,7 +41,8 @@ final class ChecksumInvariantChecker {
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start of the array whose checksum pages are unaffected by client writes. This number assumes that the clients stay in one region.
+   * The number of blocks at the start of the array whose checksum pages are unaffected by client
+   * writes. This number assumes that the clients stay in one region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -96,7 +102,7 @@ final class ChecksumInvariantChecker {
   }
 
   /** Starts to monitor an array that a node has just assembled. */
-  void watch(Host host, ClusterArray array) {
+  void watch(SimulatedHost host, ClusterArray array) {
     if (array.array().checksums().status().isEmpty() && !isSwitched()) {
       fail("I13: %s does not maintain checksums".formatted(host));
     }
@@ -122,7 +128,7 @@ final class ChecksumInvariantChecker {
   }
 
   /** Starts a check that repairs corrupt copies. Runs on a thread of the node. */
-  void mend(ClusterArray array) throws IOException {
+  void startRepairingCheck(ClusterArray array) throws IOException {
     Background.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
   }
 
@@ -136,7 +142,7 @@ final class ChecksumInvariantChecker {
   }
 
   private boolean isSwitched() {
-    return world.profile().faults().contains(Fault.SWITCH_CHECKSUMS);
+    return world.profile().faults().contains(SimulatedFaultType.SWITCH_CHECKSUMS);
   }
 
   /**
@@ -206,7 +212,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Saves a member's content while all members are in sync, and then lets the clients run briefly. The saved content is later used to simulate lost writes.
+   * Saves a member's content while all members are in sync, and then lets the clients run briefly.
+   * The saved content is later used to simulate lost writes.
    */
   void beforeClientsEnd() {
     older = members().getFirst().peek(SimulatedCluster.DATA, (int) AREA.end());
@@ -214,14 +221,16 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Runs the final phase, after the clients have stopped and all bitmap bits are clear. This method waits until all blocks have checksums, corrupts one disk, and verifies that the disk is repaired.
+   * Runs the final phase, after the clients have stopped and all bitmap bits are clear. This method
+   * waits until all blocks have checksums, corrupts one disk, and verifies that the disk is
+   * repaired.
    */
   void end(SimulationFaultInjector faults) {
     if (isSwitched() || !corruptDisk.isEmpty()) {
       endWithoutNewCorruption(faults);
       return;
     }
-    Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
+    SimulatedHost leaver = world.hosts().get(random.nextInt(world.hosts().size()));
     // If the node stops, it leaves checksum pages marked as outdated, but no bitmap bits set.
     leaver.want(random.nextBoolean());
     world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
@@ -240,7 +249,7 @@ final class ChecksumInvariantChecker {
     byte[] rot = new byte[512];
     random.nextBytes(rot);
     disk.misread(anyBlock() + 512L * random.nextInt(8), rot);
-    faults.besideWrongData();
+    faults.disturbWhileDataIsWrong();
     awaitCheck(faults);
     checkRepaired();
   }
@@ -289,7 +298,7 @@ final class ChecksumInvariantChecker {
         "a check has ended",
         () -> {
           if (checks == before && world.isInSyncOnAllNodes()) {
-            faults.mend();
+            faults.endAllFaults();
           }
           return checks > before;
         });

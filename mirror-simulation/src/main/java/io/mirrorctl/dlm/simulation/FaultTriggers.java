@@ -6,7 +6,8 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The pending faults of a simulation. Each fault is triggered when a node performs a certain action, such as a particular kind of disk request.
+ * The pending faults of a simulation. Each fault is triggered when a node performs a certain
+ * action, such as a particular kind of disk request.
  */
 final class FaultTriggers {
   /** An action of a node that can trigger a fault. */
@@ -26,9 +27,7 @@ final class FaultTriggers {
     /** The node's lease has been renewed, and the node has not been notified yet. */
     RENEWAL;
 
-    /**
-     * Returns whether every node performs this action frequently.
-     */
+    /** Returns whether every node performs this action frequently. */
     boolean isFrequent() {
       return this == REQUEST || this == WRITE || this == RENEWAL;
     }
@@ -42,12 +41,13 @@ final class FaultTriggers {
   }
 
   private static final class Awaited {
-    private final Optional<Host> host;
+    private final Optional<SimulatedHost> host;
     private final Moment moment;
-    private final Consumer<Host> fate;
+    private final Consumer<SimulatedHost> fate;
     private int left;
 
-    private Awaited(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
+    private Awaited(
+        Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {
       this.host = host;
       this.moment = moment;
       this.left = count;
@@ -56,7 +56,7 @@ final class FaultTriggers {
   }
 
   /** The approximate round-trip time of a request, in nanoseconds. */
-  private static final long SOON = 3_000_000;
+  private static final long ROUND_TRIP_NANOS = 3_000_000;
 
   /** A delay that is too short for any request to reach its disk. */
   private static final long IMMEDIATE_NANOS = 50_000;
@@ -70,17 +70,19 @@ final class FaultTriggers {
   }
 
   /**
-   * Schedules a fault that hits a node soon after the node has performed an action the given number of times.
+   * Schedules a fault that hits a node soon after the node has performed an action the given number
+   * of times.
+   *
    * @param host the node; any node if empty
    */
-  void await(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
+  void await(Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {
     if (!over) {
       awaited.add(new Awaited(host, moment, count, fate));
     }
   }
 
   /** Called when a node submits a request. */
-  void happens(Host host, Moment moment) {
+  void happens(SimulatedHost host, Moment moment) {
     for (Awaited one : List.copyOf(awaited)) {
       if (moment.isOf(one.moment)
           && one.host.filter(wanted -> wanted != host).isEmpty()
@@ -102,7 +104,7 @@ final class FaultTriggers {
     return switch (moment) {
       case RENEWAL -> 0;
       case WRITE -> simulation.between(0, IMMEDIATE_NANOS);
-      default -> simulation.between(0, SOON);
+      default -> simulation.between(0, ROUND_TRIP_NANOS);
     };
   }
 

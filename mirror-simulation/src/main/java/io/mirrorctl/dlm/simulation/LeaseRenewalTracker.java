@@ -7,13 +7,15 @@ import java.util.Map;
 import java.util.function.LongConsumer;
 
 /**
- * A record of when each session last renewed its lease, in true time and as observed by the ZooKeeper servers.
+ * A record of when each session last renewed its lease, in true time and as observed by the
+ * ZooKeeper servers.
  */
 final class LeaseRenewalTracker {
   private static final String RENEWED = "/leases/";
 
   /**
-   * The inverse of the maximum clock drift: simulated clocks drift by less than one part in this number.
+   * The inverse of the maximum clock drift: simulated clocks drift by less than one part in this
+   * number.
    */
   private static final int DRIFT = 200;
 
@@ -25,7 +27,7 @@ final class LeaseRenewalTracker {
    *
    * @param renewed called with the session of each renewal, before its node knows of the renewal
    */
-  LeaseRenewalTracker(Simulation simulation, MemoryServers servers, LongConsumer renewed) {
+  LeaseRenewalTracker(Simulation simulation, SimulatedZooKeeper servers, LongConsumer renewed) {
     this.simulation = simulation;
     servers.onCommit(done -> {
       if (done.ops().stream().anyMatch(LeaseRenewalTracker::isRenewal)) {

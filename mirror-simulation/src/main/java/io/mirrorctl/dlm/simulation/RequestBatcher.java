@@ -15,7 +15,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A driver that starts the client requests of a simulated node in batches, as the reader thread of a connection does. The driver adds the available requests to a batch and submits them together, sometimes after a delay. A second thread reports the completions.
+ * A driver that starts the client requests of a simulated node in batches, as the reader thread of
+ * a connection does. The driver adds the available requests to a batch and submits them together,
+ * sometimes after a delay. A second thread reports the completions.
  */
 final class RequestBatcher {
   private static final long SHORT_DELAY_NANOS = 50_000;
@@ -123,7 +125,8 @@ final class RequestBatcher {
   }
 
   /**
-   * Checks that a result that arrived while the node had no lease is not used until the node has a lease again.
+   * Checks that a result that arrived while the node had no lease is not used until the node has a
+   * lease again.
    */
   private void checkUsable(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

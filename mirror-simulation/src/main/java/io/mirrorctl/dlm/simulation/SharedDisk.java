@@ -24,20 +24,20 @@ final class SharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * The frequency and size of latency outliers. One in {@code OUTLIER_FACTOR} delays is multiplied by {@code OUTLIER_FACTOR}, so that requests overtake each other.
+   * The frequency and size of latency outliers. One in {@code OUTLIER_FACTOR} delays is multiplied
+   * by {@code OUTLIER_FACTOR}, so that requests overtake each other.
    */
   private static final int OUTLIER_FACTOR = 12;
 
   /** The factor by which a response is slower when the disk reports a bad sector. */
   private static final int BAD_SECTOR_FACTOR = 10;
 
-  /**
-   * The maximum delay in nanoseconds, regardless of any injected slowdown.
-   */
+  /** The maximum delay in nanoseconds, regardless of any injected slowdown. */
   private static final long MAX_DELAY_NANOS = 6_000_000_000L;
 
   /**
-   * How long a node waits for an unresponsive disk after being asked to fail that disk. The node then abandons its requests to the disk.
+   * How long a node waits for an unresponsive disk after being asked to fail that disk. The node
+   * then abandons its requests to the disk.
    */
   private static final Duration ABANDON_TIMEOUT = Duration.ofMillis(500);
 
@@ -58,8 +58,8 @@ final class SharedDisk {
   private final String name;
   private final Simulation simulation;
   private final Runnable onFailure;
-  private final Set<DiskPath> paths = new LinkedHashSet<>();
-  private final List<PathSessions> sessions = new ArrayList<>();
+  private final Set<SimulatedDiskPath> paths = new LinkedHashSet<>();
+  private final List<SimulatedDiskSessions> sessions = new ArrayList<>();
   private final List<Runnable> hanging = new ArrayList<>();
   private final Set<PendingRequest> awaited = new LinkedHashSet<>();
   private final long timeoutNanos;
@@ -110,11 +110,11 @@ final class SharedDisk {
    * Returns the sessions of every path that was ever opened, if the disk's server supports
    * sessions.
    */
-  List<PathSessions> sessions() {
+  List<SimulatedDiskSessions> sessions() {
     return sessions;
   }
 
-  void opened(DiskPath path) {
+  void opened(SimulatedDiskPath path) {
     paths.add(path);
   }
 
@@ -122,11 +122,11 @@ final class SharedDisk {
    * Returns the paths through which the given node has opened this disk and declared which disk it
    * expects.
    */
-  List<DiskPath> pathsOf(DiskPath.NodeIncarnation life) {
+  List<SimulatedDiskPath> pathsOf(SimulatedDiskPath.NodeIncarnation life) {
     return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();
   }
 
-  void closed(DiskPath path) {
+  void closed(SimulatedDiskPath path) {
     paths.remove(path);
   }
 
@@ -233,14 +233,16 @@ final class SharedDisk {
   }
 
   /**
-   * Returns whether a request to this disk has failed or is overdue. In either case, a node may be about to record the disk's failure on the other members.
+   * Returns whether a request to this disk has failed or is overdue. In either case, a node may be
+   * about to record the disk's failure on the other members.
    */
   boolean hasFailed() {
     return failed || awaited.stream().anyMatch(this::isLate);
   }
 
   /**
-   * Returns whether any request to this disk has ever failed. After a failure, bitmap bits may stay set, because a node stops clearing bits when it is unsure whether a flush succeeded.
+   * Returns whether any request to this disk has ever failed. After a failure, bitmap bits may stay
+   * set, because a node stops clearing bits when it is unsure whether a flush succeeded.
    */
   boolean hasEverFailed() {
     return everFailed;

@@ -20,7 +20,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A simulated client that uses the array through all nodes and follows the rules for a disk shared by several hosts. Each client writes only its own sector of each stripe. If a node does not complete a write, the client retries the write through another node. The retry starts only when no part of the first attempt is still in flight.
+ * A simulated client that uses the array through all nodes and follows the rules for a disk shared
+ * by several hosts. Each client writes only its own sector of each stripe. If a node does not
+ * complete a write, the client retries the write through another node. The retry starts only when
+ * no part of the first attempt is still in flight.
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;
@@ -30,7 +33,7 @@ final class SimulatedClient {
   private final Env env;
   private final SplittableRandom random;
   private final SectorOracle oracle;
-  private final Profile.Load load;
+  private final SimulationProfile.Load load;
   private boolean idle;
 
   SimulatedClient(int number, SimulatedCluster world) {
@@ -54,7 +57,7 @@ final class SimulatedClient {
         int longest = world.isCalm() ? 5 * load.restMicros() : load.restMicros();
         sleepMicros(random.nextInt(random.nextInt(200) == 0 ? 3_000_000 : longest));
         boolean follows = load.where().isCopying() && random.nextInt(4) > 0;
-        Host.Life node = node(follows);
+        SimulatedHost.Life node = node(follows);
         int stripes =
             random.nextInt(4) == 0
                 ? SimulatedCluster.REGION_SECTORS / SimulatedCluster.CLIENTS
@@ -82,8 +85,8 @@ final class SimulatedClient {
     }
   }
 
-  private Host.Life node(boolean follows) throws InterruptedException {
-    if (load.where() == Profile.AccessPattern.AT_HOME) {
+  private SimulatedHost.Life node(boolean follows) throws InterruptedException {
+    if (load.where() == SimulationProfile.AccessPattern.AT_HOME) {
       return ownNode();
     }
     return follows && random.nextBoolean() ? newestNode() : anyNode();
@@ -93,19 +96,19 @@ final class SimulatedClient {
     env.sleep(Duration.ofNanos(1000L * micros));
   }
 
-  private Host.Life anyNode() throws InterruptedException {
-    List<Host.Life> nodes = nodes();
+  private SimulatedHost.Life anyNode() throws InterruptedException {
+    List<SimulatedHost.Life> nodes = nodes();
     return nodes.get(random.nextInt(nodes.size()));
   }
 
   /** Returns the node that joined most recently. */
-  private Host.Life newestNode() throws InterruptedException {
-    return Collections.max(nodes(), Comparator.comparingLong(Host.Life::since));
+  private SimulatedHost.Life newestNode() throws InterruptedException {
+    return Collections.max(nodes(), Comparator.comparingLong(SimulatedHost.Life::since));
   }
 
   /** Returns this client's home node, waiting until it serves the array. */
-  private Host.Life ownNode() throws InterruptedException {
-    Host host = world.hosts().get(number % world.hosts().size());
+  private SimulatedHost.Life ownNode() throws InterruptedException {
+    SimulatedHost host = world.hosts().get(number % world.hosts().size());
     while (host.array().isEmpty()) {
       if (world.isEnding()) {
         return anyNode();
@@ -116,9 +119,9 @@ final class SimulatedClient {
   }
 
   /** Returns the nodes that serve the array, waiting until there is at least one. */
-  private List<Host.Life> nodes() throws InterruptedException {
+  private List<SimulatedHost.Life> nodes() throws InterruptedException {
     while (true) {
-      List<Host.Life> nodes =
+      List<SimulatedHost.Life> nodes =
           world.hosts().stream()
               .filter(host -> host.array().isPresent())
               .flatMap(host -> host.life().stream())
@@ -135,7 +138,8 @@ final class SimulatedClient {
   }
 
   /** Sends a request to a node and returns the response, or empty if the request failed. */
-  private <T> Optional<T> ask(Host.Life node, OnDevice<T> request) throws InterruptedException {
+  private <T> Optional<T> ask(SimulatedHost.Life node, OnDevice<T> request)
+      throws InterruptedException {
     Optional<ClusterArray> array = node.array();
     if (array.isEmpty()) {
       return Optional.empty();
@@ -143,7 +147,7 @@ final class SimulatedClient {
     return awaitResponse(node, node.ask(() -> request.run(array.get().device())));
   }
 
-  private <T> Optional<T> awaitResponse(Host.Life node, CompletableFuture<T> answer)
+  private <T> Optional<T> awaitResponse(SimulatedHost.Life node, CompletableFuture<T> answer)
       throws InterruptedException {
     try {
       return Optional.of(answer.get());
@@ -165,7 +169,8 @@ final class SimulatedClient {
     return world.profile().startsRequests() && random.nextInt(4) > 0;
   }
 
-  private Optional<byte[]> ask(Host.Life node, int first, int count) throws InterruptedException {
+  private Optional<byte[]> ask(SimulatedHost.Life node, int first, int count)
+      throws InterruptedException {
     if (!starts()) {
       return ask(node, device -> read(device, first, count));
     }
@@ -177,7 +182,7 @@ final class SimulatedClient {
         node, node.start((long) first * SECTOR, into, false, false).thenApply(_ -> into.array()));
   }
 
-  private void read(Host.Life node, int first, int count) throws InterruptedException {
+  private void read(SimulatedHost.Life node, int first, int count) throws InterruptedException {
     int[] least = oracle.beforeRead(first, count);
     int losses = oracle.losses();
     Optional<byte[]> data = ask(node, first, count);
@@ -196,10 +201,10 @@ final class SimulatedClient {
     return into.array();
   }
 
-  private void flush(Host.Life node) throws InterruptedException {
+  private void flush(SimulatedHost.Life node) throws InterruptedException {
     int[] before = oracle.beforeFlush();
     int powerCuts = world.powerCuts();
-    List<Long> begins = world.disputed().stream().map(SectorHistory::begin).toList();
+    List<Long> begins = world.disputed().stream().map(SectorLinearizabilityChecker::begin).toList();
     Optional<Boolean> done =
         ask(
             node,
@@ -217,8 +222,9 @@ final class SimulatedClient {
   }
 
   /** Reads, writes or updates a sector that other clients write concurrently. */
-  private void accessContended(Host.Life node) throws InterruptedException {
-    SectorHistory history = world.disputed().get(random.nextInt(world.disputed().size()));
+  private void accessContended(SimulatedHost.Life node) throws InterruptedException {
+    SectorLinearizabilityChecker history =
+        world.disputed().get(random.nextInt(world.disputed().size()));
     if (random.nextInt(4) == 0) {
       update(node, history);
       return;
@@ -242,20 +248,21 @@ final class SimulatedClient {
    * power cuts.
    */
   private boolean isDurable() {
-    return world.profile().faults().contains(Fault.POWER_CUT) && random.nextInt(4) == 0;
+    return world.profile().faults().contains(SimulatedFaultType.POWER_CUT)
+        && random.nextInt(4) == 0;
   }
 
   /** Reads or atomically writes the whole block that other clients write concurrently. */
-  private void accessContendedAtomically(Host.Life node, AtomicBlock block)
+  private void accessContendedAtomically(SimulatedHost.Life node, AtomicWriteTestRegion block)
       throws InterruptedException {
-    SectorHistory history = block.history();
+    SectorLinearizabilityChecker history = block.history();
     if (random.nextBoolean()) {
       long begin = history.begin();
-      Optional<byte[]> data = ask(node, block.first(), AtomicBlock.SECTORS);
+      Optional<byte[]> data = ask(node, block.first(), AtomicWriteTestRegion.SECTORS);
       data.ifPresent(found -> history.read(begin, block.version(oracle, found, 0)));
       return;
     }
-    ByteBuffer data = oracle.issue(block.first(), AtomicBlock.SECTORS, false);
+    ByteBuffer data = oracle.issue(block.first(), AtomicWriteTestRegion.SECTORS, false);
     int version = history.write();
     Optional<Boolean> written =
         ask(
@@ -269,7 +276,8 @@ final class SimulatedClient {
     }
   }
 
-  private void update(Host.Life node, SectorHistory history) throws InterruptedException {
+  private void update(SimulatedHost.Life node, SectorLinearizabilityChecker history)
+      throws InterruptedException {
     boolean durable = isDurable();
     ByteBuffer data = oracle.issue(history.sector(), 1, false);
     int version = history.write();
@@ -293,7 +301,7 @@ final class SimulatedClient {
   }
 
   /** Writes a sector, and returns whether the node acknowledged the write. */
-  private boolean isWritten(Host.Life node, int sector, ByteBuffer data, boolean durable)
+  private boolean isWritten(SimulatedHost.Life node, int sector, ByteBuffer data, boolean durable)
       throws InterruptedException {
     boolean starts = starts();
     Optional<ClusterArray> array = node.array();
@@ -315,9 +323,11 @@ final class SimulatedClient {
     List<CompletableFuture<Void>> answers = new ArrayList<>();
     answers.add(
         starts ? node.start((long) sector * SECTOR, own, true, durable) : node.ask(byThread));
-    if (load.where() == Profile.AccessPattern.TWICE) {
+    if (load.where() == SimulationProfile.AccessPattern.TWICE) {
       sleepMicros(random.nextInt(1000));
-      if (!answers.getFirst().isDone()) { // An incomplete request implies that the node is still alive.
+      if (!answers
+          .getFirst()
+          .isDone()) { // An incomplete request implies that the node is still alive.
         answers.add(node.ask(byThread));
       }
     }
@@ -329,7 +339,7 @@ final class SimulatedClient {
     return written;
   }
 
-  private boolean isDiscarded(Host.Life node, int sector, boolean durable)
+  private boolean isDiscarded(SimulatedHost.Life node, int sector, boolean durable)
       throws InterruptedException {
     return ask(
             node,
@@ -343,11 +353,11 @@ final class SimulatedClient {
         .isPresent();
   }
 
-  private void write(Host.Life first, int sector) throws InterruptedException {
+  private void write(SimulatedHost.Life first, int sector) throws InterruptedException {
     boolean durable = random.nextInt(4) == 0;
     boolean zero = random.nextInt(8) == 0;
     ByteBuffer data = oracle.issue(sector, 1, zero);
-    Host.Life node = first;
+    SimulatedHost.Life node = first;
     while (true) {
       int powerCuts = world.powerCuts();
       boolean done =

@@ -49,7 +49,8 @@ final class SimulatedCluster {
   private static final int SMALL_SECTORS = 2048;
 
   /**
-   * The number of sectors at the end of the array that all clients write concurrently. No client uses these sectors as private sectors.
+   * The number of sectors at the end of the array that all clients write concurrently. No client
+   * uses these sectors as private sectors.
    */
   private static final int DISPUTED_SECTORS = 2;
 
@@ -64,7 +65,8 @@ final class SimulatedCluster {
   static final long DATA = 1 << 20;
 
   /**
-   * The offset at which other md metadata versions store their superblock. The simulated array stores data at that offset.
+   * The offset at which other md metadata versions store their superblock. The simulated array
+   * stores data at that offset.
    */
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
@@ -78,10 +80,10 @@ final class SimulatedCluster {
   /** The offset of the bitmap header field that holds the seconds between two sweeps. */
   private static final int DAEMON_SLEEP = 56;
 
-  private final Profile profile;
+  private final SimulationProfile profile;
   private final Simulation simulation;
-  private final RunTrace trace;
-  private final MemoryServers servers;
+  private final SimulationEventTrace trace;
+  private final SimulatedZooKeeper servers;
   private final LeaseRenewalTracker leases;
 
   /** The size of the array as clients see it. */
@@ -90,14 +92,14 @@ final class SimulatedCluster {
   private final SectorOracle oracle;
   private final List<SharedDisk> disks = new ArrayList<>();
   private final BitmapInvariantChecker bitmaps;
-  private final List<Host> hosts = new ArrayList<>();
+  private final List<SimulatedHost> hosts = new ArrayList<>();
   private final List<SimulatedClient> clients = new ArrayList<>();
 
   /** The histories of the sectors that all clients write, if the array is coherent. */
-  private final List<SectorHistory> disputed = new ArrayList<>();
+  private final List<SectorLinearizabilityChecker> disputed = new ArrayList<>();
 
   /** The block that all clients write atomically, if the profile has one. */
-  private Optional<AtomicBlock> atomic = Optional.empty();
+  private Optional<AtomicWriteTestRegion> atomic = Optional.empty();
 
   private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
 
@@ -115,12 +117,12 @@ final class SimulatedCluster {
     T run() throws IOException;
   }
 
-  SimulatedCluster(Profile profile, Simulation simulation, RunTrace trace) {
+  SimulatedCluster(SimulationProfile profile, Simulation simulation, SimulationEventTrace trace) {
     this.profile = profile;
     this.simulation = simulation;
     this.trace = trace;
-    boolean isAtomic = profile.load().where() == Profile.AccessPattern.ATOMIC;
-    this.sectors = ARRAY_SECTORS - (isAtomic ? AtomicBlock.redoSectors() : 0);
+    boolean isAtomic = profile.load().where() == SimulationProfile.AccessPattern.ATOMIC;
+    this.sectors = ARRAY_SECTORS - (isAtomic ? AtomicWriteTestRegion.redoSectors() : 0);
     this.oracle = new SectorOracle(sectors);
     this.bitmaps =
         new BitmapInvariantChecker(
@@ -129,7 +131,7 @@ final class SimulatedCluster {
             SLOTS,
             oracle,
             (change, leavesOut) -> hosts().forEach(host -> host.checkHeld(change, leavesOut)));
-    this.servers = new MemoryServers(simulation);
+    this.servers = new SimulatedZooKeeper(simulation);
     this.leases = new LeaseRenewalTracker(simulation, servers, this::renewed);
     this.moments = new FaultTriggers(simulation);
     this.faults = new SimulationFaultInjector(this);
@@ -139,11 +141,11 @@ final class SimulatedCluster {
     return simulation;
   }
 
-  RunTrace trace() {
+  SimulationEventTrace trace() {
     return trace;
   }
 
-  MemoryServers servers() {
+  SimulatedZooKeeper servers() {
     return servers;
   }
 
@@ -155,11 +157,11 @@ final class SimulatedCluster {
     return disks;
   }
 
-  List<Host> hosts() {
+  List<SimulatedHost> hosts() {
     return hosts;
   }
 
-  Profile profile() {
+  SimulationProfile profile() {
     return profile;
   }
 
@@ -179,7 +181,8 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the run is in its final phase, which needs neither a heavy client load nor slow copying.
+   * Returns whether the run is in its final phase, which needs neither a heavy client load nor slow
+   * copying.
    */
   boolean isCalm() {
     return calm;
@@ -194,10 +197,10 @@ final class SimulatedCluster {
   }
 
   /** Returns the first sector of the region that clients currently use on the given host. */
-  int regionStart(Host host) {
-    Profile.Load load = profile.load();
+  int regionStart(SimulatedHost host) {
+    SimulationProfile.Load load = profile.load();
     long stay = simulation.nanos() / 1_000_000 / load.stayMillis();
-    if (load.where() == Profile.AccessPattern.APART) {
+    if (load.where() == SimulationProfile.AccessPattern.APART) {
       stay = stay * hosts.size() + hosts.indexOf(host);
     }
     int places = (sectors - REGION_SECTORS) / CLIENTS;
@@ -219,7 +222,8 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns a sector at or just before the position at which a node is copying between members, or empty if no node is copying.
+   * Returns a sector at or just before the position at which a node is copying between members, or
+   * empty if no node is copying.
    */
   OptionalInt copied() {
     return copiedAt + RECENT_COPY_NANOS < simulation.nanos()
@@ -228,11 +232,11 @@ final class SimulatedCluster {
   }
 
   /** Returns the histories of the sectors that any client may write. */
-  List<SectorHistory> disputed() {
+  List<SectorLinearizabilityChecker> disputed() {
     return disputed;
   }
 
-  Optional<AtomicBlock> atomic() {
+  Optional<AtomicWriteTestRegion> atomic() {
     return atomic;
   }
 
@@ -249,7 +253,7 @@ final class SimulatedCluster {
   void powerCut() {
     trace.log("FAULT: all hosts and disks lose power");
     powerCuts++;
-    hosts.forEach(Host::kill);
+    hosts.forEach(SimulatedHost::kill);
     Map<SharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
     for (SharedDisk disk : disks) {
       if (bitmaps.isInSync(disk)) {
@@ -258,7 +262,7 @@ final class SimulatedCluster {
     }
     disks.forEach(SharedDisk::powerCut);
     oracle.lostPower();
-    disputed.forEach(SectorHistory::powerCut);
+    disputed.forEach(SectorLinearizabilityChecker::powerCut);
     doubtful.forEach(this::recordLossDespiteFlush);
     var everything = new SectorRange(0, DISK_BYTES / 512);
     disks.forEach(disk -> bitmaps.changed(disk, everything));
@@ -266,7 +270,9 @@ final class SimulatedCluster {
   }
 
   /**
-   * Tells the oracle about sectors whose flush failed on one node but succeeded on other nodes. The node that saw the failure could not notify the others before the power cut. The effect is the same as if the disk had acknowledged a flush without performing it.
+   * Tells the oracle about sectors whose flush failed on one node but succeeded on other nodes. The
+   * node that saw the failure could not notify the others before the power cut. The effect is the
+   * same as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
@@ -284,9 +290,9 @@ final class SimulatedCluster {
   /** Creates the array and starts all hosts and clients. */
   void begin() throws IOException {
     int members = 2 + simulation.random().nextInt(2);
-    int all = profile.faults().contains(Fault.ADD) ? members + 1 : members;
+    int all = profile.faults().contains(SimulatedFaultType.ADD) ? members + 1 : members;
     Duration timeout = Duration.ofMillis(profile.pace().diskTimeoutMillis());
-    if (profile.faults().contains(Fault.MEND)) {
+    if (profile.faults().contains(SimulatedFaultType.MEND)) {
       checksums = Optional.of(new ChecksumInvariantChecker(this));
     }
     long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.ROOM : 0);
@@ -307,7 +313,7 @@ final class SimulatedCluster {
             SLOTS,
             "c",
             CHUNK,
-            profile.faults().contains(Fault.GROW) ? SMALL_SECTORS : size,
+            profile.faults().contains(SimulatedFaultType.GROW) ? SMALL_SECTORS : size,
             !profile.isNew(),
             false,
             false);
@@ -322,16 +328,19 @@ final class SimulatedCluster {
     disks.forEach(SimulatedCluster::clearBitsOften);
     int nodes = 2 + simulation.random().nextInt(3);
     for (int i = 1; i <= nodes; i++) {
-      hosts.add(new Host(i, this));
+      hosts.add(new SimulatedHost(i, this));
     }
-    if (profile.load().where() == Profile.AccessPattern.ATOMIC) {
-      storage.forEach(AtomicBlock::prepare);
-      atomic = Optional.of(new AtomicBlock(new SectorHistory(sectors - AtomicBlock.SECTORS)));
+    if (profile.load().where() == SimulationProfile.AccessPattern.ATOMIC) {
+      storage.forEach(AtomicWriteTestRegion::prepare);
+      atomic =
+          Optional.of(
+              new AtomicWriteTestRegion(
+                  new SectorLinearizabilityChecker(sectors - AtomicWriteTestRegion.SECTORS)));
     }
     for (int i = DISPUTED_SECTORS;
-        profile.load().where() == Profile.AccessPattern.DISPUTED && i > 0;
+        profile.load().where() == SimulationProfile.AccessPattern.DISPUTED && i > 0;
         i--) {
-      disputed.add(new SectorHistory(sectors - i));
+      disputed.add(new SectorLinearizabilityChecker(sectors - i));
     }
     for (int i = 0; i < CLIENTS; i++) {
       clients.add(new SimulatedClient(i, this));
@@ -391,7 +400,7 @@ final class SimulatedCluster {
           "the surviving nodes serve requests without the dead nodes",
           () -> hosts.stream().allMatch(host -> host.process().isKilled() || host.hasServed()));
     }
-    hosts.forEach(Host::restart);
+    hosts.forEach(SimulatedHost::restart);
     latencies(CALM_MICROS, CALM_MICROS);
     await("all members are in sync again while clients write", this::isInSyncOnAllNodes);
     checksums.ifPresent(ChecksumInvariantChecker::beforeClientsEnd);
@@ -421,7 +430,9 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' simulated threads, because the simulation's own thread would block forever on a lock that a simulated thread holds.
+   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' simulated
+   * threads, because the simulation's own thread would block forever on a lock that a simulated
+   * thread holds.
    */
   boolean isInSyncOnAllNodes() {
     List<CompletableFuture<Boolean>> answers =
@@ -459,13 +470,13 @@ final class SimulatedCluster {
         }
       }
     }
-    for (SectorHistory history : disputed) {
+    for (SectorLinearizabilityChecker history : disputed) {
       int sector = history.sector();
       history.read(history.begin(), oracle.version(sector, first, sector * 512));
       history.check();
     }
     atomic.ifPresent(block -> {
-      SectorHistory history = block.history();
+      SectorLinearizabilityChecker history = block.history();
       history.read(history.begin(), block.version(oracle, first, 512 * block.first()));
       history.check();
     });

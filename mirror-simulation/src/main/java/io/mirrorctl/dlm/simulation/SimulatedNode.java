@@ -55,7 +55,8 @@ public final class SimulatedNode {
           }
         };
     InstantSource wall = () -> START.plusNanos(ticks() - firstTick).plus(wallAhead);
-    this.env = new Env(ticker, wall, simulation.random().split(), loop, new RejectingTimer(name));
+    this.env =
+        new Env(ticker, wall, simulation.random().split(), loop, new TaskRejectingScheduler(name));
   }
 
   public String name() {
@@ -89,7 +90,7 @@ public final class SimulatedNode {
         threads,
         timer,
         (_, broken) ->
-            new ThreadedLoop(
+            new SimulatedBlockingLoop(
                 threads,
                 timer,
                 (thread, e) -> {
@@ -211,9 +212,7 @@ public final class SimulatedNode {
     }
   }
 
-  /**
-   * Converts a delay on this node's drifting clock to true simulation time, in nanoseconds.
-   */
+  /** Converts a delay on this node's drifting clock to true simulation time, in nanoseconds. */
   long trueNanos(Duration delay) {
     return trueNanos(delay.toNanos());
   }

@@ -6,9 +6,12 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a virtual thread. The simulation resumes these threads one at a time on its own thread, in an order that the seed determines, so locks, conditions and futures work unchanged.
+ * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a
+ * virtual thread. The simulation resumes these threads one at a time on its own thread, in an order
+ * that the seed determines, so locks, conditions and futures work unchanged.
  *
- * <p>Code that runs on these threads must take its time from {@link io.mirrorctl.core.env.Env}, because JDK timeouts use the real clock. The code must also never wait while it holds a monitor.
+ * <p>Code that runs on these threads must take its time from {@link io.mirrorctl.core.env.Env},
+ * because JDK timeouts use the real clock. The code must also never wait while it holds a monitor.
  */
 final class SimulatedThreads implements Executor {
   /** The maximum time that a thread waits for a processor, in nanoseconds. */
@@ -52,16 +55,16 @@ final class SimulatedThreads implements Executor {
     private final Thread thread;
 
     ThreadScheduler(Runnable task) {
-      thread = VirtualThreads.unstarted(this, task);
+      thread = VirtualThreadInternals.unstarted(this, task);
     }
 
     /** Schedules the thread to resume. The code that unblocked the thread calls this method. */
     @Override
     public void execute(Runnable continuation) {
-      if (VirtualThreads.isAtMonitor(thread)) {
+      if (VirtualThreadInternals.isAtMonitor(thread)) {
         unblocked.add(continuation);
       } else {
-        simulation.checkOwnerThread(VirtualThreads.carrier());
+        simulation.checkOwnerThread(VirtualThreadInternals.carrier());
         simulation.afterNanos(
             simulation.between(0, MAX_SCHEDULING_DELAY_NANOS),
             () -> node.inProcess(() -> resume(continuation)));
@@ -69,11 +72,14 @@ final class SimulatedThreads implements Executor {
     }
 
     /**
-     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations and with the JDK's own threads, and are held only briefly. If the thread blocks on such a monitor, this method waits for the monitor within the same simulation step. A run therefore does not depend on other activity in the process.
+     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations
+     * and with the JDK's own threads, and are held only briefly. If the thread blocks on such a
+     * monitor, this method waits for the monitor within the same simulation step. A run therefore
+     * does not depend on other activity in the process.
      */
     private void resume(Runnable continuation) {
       continuation.run();
-      while (VirtualThreads.isAtMonitor(thread)) {
+      while (VirtualThreadInternals.isAtMonitor(thread)) {
         Runnable next = afterMonitor();
         if (next == null) {
           simulation.fail(

@@ -8,9 +8,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/**
- * A scheduled executor that uses the clock of a simulated node and has no thread of its own.
- */
+/** A scheduled executor that uses the clock of a simulated node and has no thread of its own. */
 final class SimulatedTimer extends ScheduledThreadPoolExecutor {
   private final SimulatedNode node;
   private final Simulation simulation;

@@ -13,9 +13,7 @@ import java.util.function.BooleanSupplier;
  * time and the node.
  */
 public final class Simulation {
-  /**
-   * The maximum number of events in a run. No correct test run reaches this limit.
-   */
+  /** The maximum number of events in a run. No correct test run reaches this limit. */
   private static final long MAX_EVENTS = 20_000_000;
 
   private record Event(long time, long number, Runnable task) implements Comparable<Event> {
@@ -55,7 +53,8 @@ public final class Simulation {
   }
 
   /**
-   * Returns the virtual nanoseconds since the start of the run. This value is the true simulation time, from which the nodes' clocks may drift.
+   * Returns the virtual nanoseconds since the start of the run. This value is the true simulation
+   * time, from which the nodes' clocks may drift.
    */
   public long nanos() {
     return now;

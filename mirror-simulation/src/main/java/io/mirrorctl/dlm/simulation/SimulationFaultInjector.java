@@ -23,7 +23,8 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * The injector of the faults and operator actions in a simulation run. Each fault ends after some time.
+ * The injector of the faults and operator actions in a simulation run. Each fault ends after some
+ * time.
  */
 final class SimulationFaultInjector {
   private static final long MILLI = 1_000_000;
@@ -56,7 +57,7 @@ final class SimulationFaultInjector {
     deadStay = true;
   }
 
-  private void restart(Host host) {
+  private void restart(SimulatedHost host) {
     if (!deadStay) {
       host.restart();
     }
@@ -65,7 +66,7 @@ final class SimulationFaultInjector {
   /** Injects one more randomly chosen fault. */
   void next() {
     count++;
-    Host host = any(world.hosts());
+    SimulatedHost host = any(world.hosts());
     switch (any(world.profile().faults())) {
       case KILL -> kill(host);
       case PAUSE -> pause(host);
@@ -105,7 +106,7 @@ final class SimulationFaultInjector {
               array -> {
                 var _ = array.sync().scrub(new Scrubbing.Correction.Off());
               });
-      case MEND -> mend();
+      case MEND -> endAllFaults();
       case CORRUPTION -> {
         ChecksumInvariantChecker check = world.checksums().orElseThrow();
         if (check.corrupt()) {
@@ -146,11 +147,11 @@ final class SimulationFaultInjector {
     simulation.after(randomDuration(), end);
   }
 
-  private void kill(Host host) {
-    atBadMoment(host, "dies", this::die);
+  private void kill(SimulatedHost host) {
+    atCriticalMoment(host, "dies", this::die);
   }
 
-  private void die(Host host) {
+  private void die(SimulatedHost host) {
     if (random.nextInt(4) == 0) {
       host.kill();
     } else {
@@ -175,7 +176,7 @@ final class SimulationFaultInjector {
    * Applies a fault between two of the node's next disk requests, or at another moment that the
    * profile specifies.
    */
-  private void atBadMoment(Host host, String what, Consumer<Host> fate) {
+  private void atCriticalMoment(SimulatedHost host, String what, Consumer<SimulatedHost> fate) {
     Moment moment = any(world.profile().moments());
     int times = 1 + random.nextInt(moment == Moment.REQUEST ? 40 : 10);
     if (moment.isFrequent()) {
@@ -199,17 +200,17 @@ final class SimulationFaultInjector {
     }
   }
 
-  private void atNextWrite(Host host, Consumer<Host> fate) {
+  private void atNextWrite(SimulatedHost host, Consumer<SimulatedHost> fate) {
     world.moments().await(Optional.of(host), Moment.WRITE, 1 + random.nextInt(4), fate);
   }
 
-  private Host anyBut(Host host) {
+  private SimulatedHost anyBut(SimulatedHost host) {
     return any(world.hosts().stream().filter(other -> other != host).toList());
   }
 
   /** Makes it likely that some node reaches the given moment. */
   private void provoke(Moment moment) {
-    Host host = any(world.hosts());
+    SimulatedHost host = any(world.hosts());
     if (moment == Moment.CHANGE || moment == Moment.FILLING) {
       failMember(host);
     } else {
@@ -217,8 +218,8 @@ final class SimulationFaultInjector {
     }
   }
 
-  private void pause(Host host) {
-    atBadMoment(
+  private void pause(SimulatedHost host) {
+    atCriticalMoment(
         host,
         "is paused",
         victim -> {
@@ -231,8 +232,8 @@ final class SimulationFaultInjector {
         });
   }
 
-  private void cut(Host host) {
-    atBadMoment(
+  private void cut(SimulatedHost host) {
+    atCriticalMoment(
         host,
         "cannot reach the ZooKeeper servers",
         victim -> {
@@ -246,8 +247,8 @@ final class SimulationFaultInjector {
    * Expires a node's session. The node is either notified, or continues unaware until its lease
    * expires.
    */
-  private void expire(Host host) {
-    atBadMoment(
+  private void expire(SimulatedHost host) {
+    atCriticalMoment(
         host,
         "loses its session",
         victim -> {
@@ -266,7 +267,7 @@ final class SimulationFaultInjector {
     later(world.servers()::start);
   }
 
-  private void stopArray(Host host) {
+  private void stopArray(SimulatedHost host) {
     world.trace().log("%s is asked to stop the array", host.toString());
     host.want(false);
     scheduleRecovery(() -> host.want(true));
@@ -307,7 +308,7 @@ final class SimulationFaultInjector {
         .await(Optional.empty(), Moment.FILLING, 1 + random.nextInt(8), this::interruptRebuild);
   }
 
-  private void interruptRebuild(Host rebuilding) {
+  private void interruptRebuild(SimulatedHost rebuilding) {
     world.trace().log("FAULT: a second failure while %s rebuilds a disk", rebuilding.toString());
     switch (random.nextInt(3)) {
       case 0 -> die(rebuilding);
@@ -332,7 +333,7 @@ final class SimulationFaultInjector {
 
   private void spoil(SharedDisk disk) {
     long first =
-        SimulatedCluster.DATA / 512 + busyPlace() + random.nextInt(3 * SimulatedCluster.CLIENTS);
+        SimulatedCluster.DATA / 512 + busySector() + random.nextInt(3 * SimulatedCluster.CLIENTS);
     var range = new SectorRange(first, first + 1 + random.nextInt(16));
     boolean reads = random.nextInt(4) == 0;
     world
@@ -373,9 +374,10 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Makes sectors unreadable on all disks. The sectors are in a rarely accessed region, because each client read error delays copying.
+   * Makes sectors unreadable on all disks. The sectors are in a rarely accessed region, because
+   * each client read error delays copying.
    */
-  private void loseSectors(Host host) {
+  private void loseSectors(SimulatedHost host) {
     long first =
         SimulatedCluster.DATA / 512
             + world.regionStart(host)
@@ -391,12 +393,12 @@ final class SimulationFaultInjector {
    * Returns the sector at which members are being copied, or otherwise where clients are currently
    * writing.
    */
-  private int busyPlace() {
+  private int busySector() {
     return world.copied().orElse(world.regionStart(any(world.hosts())));
   }
 
   private SectorRange someSectors() {
-    long first = SimulatedCluster.DATA / 512 + busyPlace();
+    long first = SimulatedCluster.DATA / 512 + busySector();
     return SectorRange.ofLength(
         first + random.nextInt(SimulatedCluster.REGION_SECTORS / 2),
         SimulatedCluster.REGION_SECTORS / 4);
@@ -419,13 +421,13 @@ final class SimulationFaultInjector {
             });
   }
 
-  private void losePath(Host host, SharedDisk disk) {
+  private void losePath(SimulatedHost host, SharedDisk disk) {
     world.trace().log("FAULT: %s cannot reach %s", host.toString(), disk.name());
     host.ways().cut(disk);
     later(() -> host.ways().restore(disk));
   }
 
-  private void clogPath(Host host, SharedDisk disk) {
+  private void clogPath(SimulatedHost host, SharedDisk disk) {
     world.trace().log("FAULT: %s waits for %s", host.toString(), disk.name());
     host.ways().clog(disk);
     simulation.after(
@@ -433,7 +435,7 @@ final class SimulationFaultInjector {
   }
 
   /** Interrupts the path from a host to a disk, usually for longer than the disk timeout. */
-  private void loseWay(Host host, SharedDisk disk) {
+  private void loseWay(SimulatedHost host, SharedDisk disk) {
     world.trace().log("FAULT: %s loses its path to %s", host.toString(), disk.name());
     host.ways().clog(disk);
     simulation.after(
@@ -443,7 +445,7 @@ final class SimulationFaultInjector {
   }
 
   /** Cuts paths: usually one path, and otherwise all paths of the host or all paths to the disk. */
-  private void cutWays(Host host, SharedDisk disk) {
+  private void cutWays(SimulatedHost host, SharedDisk disk) {
     int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
     switch (random.nextInt(6)) {
       case 0 -> world.disks().forEach(each -> cutWay(host, each, millis));
@@ -452,7 +454,7 @@ final class SimulationFaultInjector {
     }
   }
 
-  private void cutWay(Host host, SharedDisk disk, int leastMillis) {
+  private void cutWay(SimulatedHost host, SharedDisk disk, int leastMillis) {
     world.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
     HostConnectivity ways = host.ways();
     ways.clog(disk);
@@ -473,7 +475,7 @@ final class SimulationFaultInjector {
     void run(ClusterArray array) throws IOException;
   }
 
-  private void operate(Host host, String what, Command command) {
+  private void operate(SimulatedHost host, String what, Command command) {
     operate(host, what, command, () -> {});
   }
 
@@ -482,7 +484,7 @@ final class SimulationFaultInjector {
    *
    * @param next runs when the command has ended, whatever its outcome
    */
-  private void operate(Host host, String what, Command command, Runnable next) {
+  private void operate(SimulatedHost host, String what, Command command, Runnable next) {
     Optional<ClusterArray> array = host.array();
     if (array.isPresent()) {
       world.trace().log("operator at %s: %s", host.toString(), what);
@@ -512,7 +514,7 @@ final class SimulationFaultInjector {
   }
 
   /** Fails a member and re-adds it later. */
-  private void failMember(Host host) {
+  private void failMember(SimulatedHost host) {
     operate(host, "fail", this::failAny, () -> later(this::repair));
   }
 
@@ -524,12 +526,12 @@ final class SimulationFaultInjector {
     void run(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
-  private void add(Host host) {
+  private void add(SimulatedHost host) {
     withUnusedDisk(
         host, "add", (array, disk) -> array.add(disk, true, SearchTime.limited(host.env())));
   }
 
-  private void replace(Host host) {
+  private void replace(SimulatedHost host) {
     withUnusedDisk(
         host,
         "replace",
@@ -542,17 +544,19 @@ final class SimulationFaultInjector {
   }
 
   /** Runs a check that repairs checksum errors, on a random node. */
-  void mend() {
-    operate(any(world.hosts()), "check --mend", world.checksums().orElseThrow()::mend);
+  void endAllFaults() {
+    operate(
+        any(world.hosts()), "check --mend", world.checksums().orElseThrow()::startRepairingCheck);
   }
 
   /**
-   * Crashes a node during a repair, or replaces a disk, while a disk has incorrect data. Neither action may damage the correct copies.
+   * Crashes a node during a repair, or replaces a disk, while a disk has incorrect data. Neither
+   * action may damage the correct copies.
    */
-  void besideWrongData() {
-    Host host = any(world.hosts());
+  void disturbWhileDataIsWrong() {
+    SimulatedHost host = any(world.hosts());
     if (random.nextBoolean()) {
-      mend();
+      endAllFaults();
       simulation.run(Duration.ofMillis(random.nextInt(300)));
       host.crash();
       host.restart();
@@ -563,7 +567,7 @@ final class SimulationFaultInjector {
   }
 
   /** Runs a command with a disk that is not in the array, if there is one. */
-  private void withUnusedDisk(Host host, String what, OnDisk command) {
+  private void withUnusedDisk(SimulatedHost host, String what, OnDisk command) {
     operate(
         host,
         what,
@@ -596,7 +600,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds the disks that were excluded from automatic re-add for flapping. No other disks should need an operator.
+   * Re-adds the disks that were excluded from automatic re-add for flapping. No other disks should
+   * need an operator.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
@@ -611,7 +616,7 @@ final class SimulationFaultInjector {
     world.moments().end();
     world.servers().start();
     world.disks().forEach(SharedDisk::heal);
-    for (Host host : world.hosts()) {
+    for (SimulatedHost host : world.hosts()) {
       host.want(true);
       host.process().restore();
       host.process().resume();
@@ -621,7 +626,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Performs the operator actions that return all members to the array. The actions run on every node, because a node may have joined without some member.
+   * Performs the operator actions that return all members to the array. The actions run on every
+   * node, because a node may have joined without some member.
    */
   void repair() {
     world.hosts().stream()
@@ -631,7 +637,7 @@ final class SimulationFaultInjector {
               host,
               "re-add",
               world.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
-          if (world.profile().faults().contains(Fault.ADD)) {
+          if (world.profile().faults().contains(SimulatedFaultType.ADD)) {
             add(host);
           }
         });

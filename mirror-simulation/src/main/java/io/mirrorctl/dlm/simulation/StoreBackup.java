@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import java.util.ArrayList;
@@ -14,23 +14,22 @@ import java.util.SequencedMap;
 final class StoreBackup {
   private static final long NO_SESSION = 0;
 
-  private final MemoryServers servers;
-  private final SequencedMap<String, Entry> saved;
+  private final SimulatedZooKeeper servers;
+  private final SequencedMap<String, StoreEntry> saved;
 
   /**
-   * Takes a backup of the current entries. The backup omits ephemeral entries, which would expire after a restore.
+   * Takes a backup of the current entries. The backup omits ephemeral entries, which would expire
+   * after a restore.
    */
-  StoreBackup(MemoryServers servers) {
+  StoreBackup(SimulatedZooKeeper servers) {
     this.servers = servers;
     this.saved = entriesBelow(StorePath.ROOT);
     saved.values().removeIf(entry -> entry.session() != NO_SESSION);
   }
 
-  /**
-   * Returns all entries below a path, with parents before their children.
-   */
-  private SequencedMap<String, Entry> entriesBelow(String parent) {
-    SequencedMap<String, Entry> entries = new LinkedHashMap<>();
+  /** Returns all entries below a path, with parents before their children. */
+  private SequencedMap<String, StoreEntry> entriesBelow(String parent) {
+    SequencedMap<String, StoreEntry> entries = new LinkedHashMap<>();
     for (String name : servers.peekChildren(parent)) {
       String path = (parent.equals(StorePath.ROOT) ? "" : parent) + "/" + name;
       entries.put(path, servers.peek(path).orElseThrow());

@@ -21,9 +21,7 @@ import java.util.Optional;
 final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
-  /**
-   * The time after which the trace counters on the members reflect all earlier writes.
-   */
+  /** The time after which the trace counters on the members reflect all earlier writes. */
   private static final Duration OLD = Duration.ofSeconds(4);
 
   /** The time after which a member that is about to be failed has been excluded. */
@@ -91,7 +89,8 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Starts the outage. Only one disk is down at a time, because the other disks are needed to detect that a returning disk lacks writes.
+   * Starts the outage. Only one disk is down at a time, because the other disks are needed to
+   * detect that a returning disk lacks writes.
    */
   private void startOutage() {
     if (world.isCalm()) {
@@ -112,7 +111,7 @@ final class SwappedDiskFault {
           if (!isOlderState || !Arrays.equals(data(before), data(content(member)))) {
             world.trace().log("the server of %s exports a different disk", member.name());
             half.ifPresent(disk -> other.storage().corrupt(0, content(disk)));
-            world.hosts().forEach(host -> host.life().ifPresent(this::meetsOther));
+            world.hosts().forEach(host -> host.life().ifPresent(this::presentOtherDisk));
           }
           simulation.after(OUTAGE, this::endOutage);
         });
@@ -122,12 +121,12 @@ final class SwappedDiskFault {
     return Arrays.copyOfRange(disk, (int) SimulatedCluster.DATA, disk.length);
   }
 
-  private void meetsOther(Host.Life life) {
-    for (DiskPath path : member.pathsOf(life)) {
+  private void presentOtherDisk(SimulatedHost.Life life) {
+    for (SimulatedDiskPath path : member.pathsOf(life)) {
       var _ =
           life.ask(() -> {
             if (path.admits(other)) {
-              simulation.after(SETTLED, () -> checkOut(life));
+              simulation.after(SETTLED, () -> checkMemberIsExcluded(life));
             }
             return null;
           });
@@ -135,9 +134,10 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Checks that a node admitted a wrong disk only in place of an excluded member. The disk of an excluded member may return in any state, because that member is then rebuilt.
+   * Checks that a node admitted a wrong disk only in place of an excluded member. The disk of an
+   * excluded member may return in any state, because that member is then rebuilt.
    */
-  private void checkOut(Host.Life life) {
+  private void checkMemberIsExcluded(SimulatedHost.Life life) {
     boolean isUsed =
         life.array().stream()
             .flatMap(array -> array.array().status().members().stream())
@@ -152,14 +152,14 @@ final class SwappedDiskFault {
 
   private void endOutage() {
     world.trace().log("the server of %s exports the original disk again", member.name());
-    for (Host host : world.hosts()) {
-      host.life().ifPresent(this::meetsAgain);
+    for (SimulatedHost host : world.hosts()) {
+      host.life().ifPresent(this::presentOriginalDisk);
       host.ways().restore(member);
     }
   }
 
-  private void meetsAgain(Host.Life life) {
-    for (DiskPath path : member.pathsOf(life)) {
+  private void presentOriginalDisk(SimulatedHost.Life life) {
+    for (SimulatedDiskPath path : member.pathsOf(life)) {
       var _ =
           life.ask(() -> {
             if (!path.admits(member)) {

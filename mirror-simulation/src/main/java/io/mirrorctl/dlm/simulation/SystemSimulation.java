@@ -6,9 +6,15 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The runner of whole-cluster simulations, each of which is determined by a seed. Nodes with the production code, disks, servers and clients all run in one thread and in virtual time, and faults are injected at critical moments. Several runs may execute concurrently if the nodes do not log, because a logger has a lock that all runs would share.
+ * The runner of whole-cluster simulations, each of which is determined by a seed. Nodes with the
+ * production code, disks, servers and clients all run in one thread and in virtual time, and faults
+ * are injected at critical moments. Several runs may execute concurrently if the nodes do not log,
+ * because a logger has a lock that all runs would share.
  *
- * <p>A seed produces the same run in every process. The production code must therefore not depend on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do not override {@code hashCode}. All waits in the production code must take their time from {@link io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
+ * <p>A seed produces the same run in every process. The production code must therefore not depend
+ * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
+ * not override {@code hashCode}. All waits in the production code must take their time from {@link
+ * io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
  */
 public final class SystemSimulation {
   private SystemSimulation() {}
@@ -23,7 +29,7 @@ public final class SystemSimulation {
    * @param finding the violation that the run found, if any
    */
   public record RunResult(
-      Profile profile,
+      SimulationProfile profile,
       long seed,
       long steps,
       int faults,
@@ -32,18 +38,19 @@ public final class SystemSimulation {
       Optional<Throwable> finding) {}
 
   /** Runs one simulation. */
-  public static RunResult run(Profile profile, long seed) {
+  public static RunResult run(SimulationProfile profile, long seed) {
     var simulation = new Simulation(seed);
-    return run(profile, simulation, RunTrace.hashOnly(simulation));
+    return run(profile, simulation, SimulationEventTrace.hashOnly(simulation));
   }
 
   /** Runs one simulation and passes a line of text for each traced event to the reader. */
-  public static RunResult run(Profile profile, long seed, Consumer<String> reader) {
+  public static RunResult run(SimulationProfile profile, long seed, Consumer<String> reader) {
     var simulation = new Simulation(seed);
-    return run(profile, simulation, RunTrace.readBy(simulation, reader));
+    return run(profile, simulation, SimulationEventTrace.readBy(simulation, reader));
   }
 
-  private static RunResult run(Profile profile, Simulation simulation, RunTrace trace) {
+  private static RunResult run(
+      SimulationProfile profile, Simulation simulation, SimulationEventTrace trace) {
     Optional<Throwable> finding = Optional.empty();
     var world = new SimulatedCluster(profile, simulation, trace);
     try {

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.base.NodeProgress;
+import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;
@@ -178,7 +178,7 @@ final class ArrayReport {
       return sync.description();
     }
     return String.format(Locale.ROOT, "%s %.1f %%, ", sync.action(), sync.percent())
-        + NodeProgress.speed(sync);
+        + SyncProgressDisplay.speed(sync);
   }
 
   /**

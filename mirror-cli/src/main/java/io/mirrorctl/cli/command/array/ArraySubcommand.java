@@ -1,9 +1,9 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.base.NodeProgress;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
@@ -29,7 +29,9 @@ abstract class ArraySubcommand extends NodeSubcommand {
   }
 
   /**
-   * Returns the names under which the array knows the given disks. The user may have typed another path for the same disk, such as one from the kernel log or a by-id directory. A disk that is not in the array keeps the name that was typed.
+   * Returns the names under which the array knows the given disks. The user may have typed another
+   * path for the same disk, such as one from the kernel log or a by-id directory. A disk that is
+   * not in the array keeps the name that was typed.
    */
   final List<String> resolveMemberNames(Console console, String... typed)
       throws IOException, InterruptedException {
@@ -52,7 +54,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
    */
   final <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    return NodeProgress.follow(console.progress(Env.system()), node(), request);
+    return SyncProgressDisplay.follow(console.progress(Env.system()), node(), request);
   }
 
   /**
@@ -125,7 +127,9 @@ abstract class ArraySubcommand extends NodeSubcommand {
             ("%s lacks %s that no disk could read; mirrorctl examine %s lists the sectors."
                     + " Restore the affected data from a backup; overwriting the sectors repairs them")
                 .formatted(
-                    member.path(), ByteSize.text(member.badBytes()), ShellWord.of(member.path())));
+                    member.path(),
+                    ByteSize.text(member.badBytes()),
+                    ShellQuoter.of(member.path())));
       }
     }
   }

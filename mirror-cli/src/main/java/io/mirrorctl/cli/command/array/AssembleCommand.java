@@ -41,14 +41,19 @@ public final class AssembleCommand extends NodeSubcommand {
   @Option(
       names = "--scan",
       description = {
-        "Find the members by their superblocks among the disks in the node's" + " configuration file, and start the arrays that the file lists. If the file" + " lists no arrays, start every complete array of this cluster or host. Each" + " skipped disk or array is reported with the reason. The exit status is 1 if a" + " disk or array was skipped unexpectedly."
+        "Find the members by their superblocks among the disks in the node's"
+            + " configuration file, and start the arrays that the file lists. If the file"
+            + " lists no arrays, start every complete array of this cluster or host. Each"
+            + " skipped disk or array is reported with the reason. The exit status is 1 if a"
+            + " disk or array was skipped unexpectedly."
       })
   private boolean scan;
 
   @Option(
       names = "--run",
       description =
-          "Start without members that are missing, in use or damaged. The start is" + " refused if there is evidence that such a member has newer data.")
+          "Start without members that are missing, in use or damaged. The start is"
+              + " refused if there is evidence that such a member has newer data.")
   private boolean run;
 
   @Option(names = "--readonly", description = "Do not write anything to the disks.")

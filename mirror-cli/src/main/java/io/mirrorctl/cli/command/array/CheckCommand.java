@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.base.NodeProgress;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.base.TestOption;
+import io.mirrorctl.cli.command.base.SyncProgressDisplay;
+import io.mirrorctl.cli.command.base.TestExitStatusOption;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
@@ -73,7 +73,7 @@ public final class CheckCommand extends NodeSubcommand {
           "Clear the list of uncertain sectors, delete the copies that this node saved of them, and list the remaining findings.")
   private boolean acknowledge;
 
-  @Mixin private TestOption test;
+  @Mixin private TestExitStatusOption test;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
@@ -169,7 +169,7 @@ public final class CheckCommand extends NodeSubcommand {
 
   private <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    return NodeProgress.follow(console.progress(Env.system()), node(), request);
+    return SyncProgressDisplay.follow(console.progress(Env.system()), node(), request);
   }
 
   /**

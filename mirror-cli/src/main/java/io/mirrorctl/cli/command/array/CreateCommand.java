@@ -15,18 +15,18 @@ import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
-import io.mirrorctl.core.format.SetName;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -216,8 +216,10 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    Optional<NewArrayStart> starter =
-        start ? Optional.of(NewArrayStart.prepare(node(), array(name), console)) : Optional.empty();
+    Optional<CreateStartOption> starter =
+        start
+            ? Optional.of(CreateStartOption.prepare(node(), array(name), console))
+            : Optional.empty();
     starter.ifPresent(this::adoptCluster);
     BitmapKind kind = bitmapKind();
     checkSizes(kind);
@@ -238,7 +240,7 @@ public final class CreateCommand extends DiskSubcommand {
     }
     Report report;
     UUID uuid;
-    try (OpenDisks open = OpenDisks.toOverwrite(disks(), all)) {
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
         SharedDiskCheck.check(devices);
@@ -291,7 +293,7 @@ public final class CreateCommand extends DiskSubcommand {
       console.note("an array of one member survives no failure until you add a second member");
     } else if (members.size() == 1) {
       console.note(
-          "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellWord.of(name));
+          "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellQuoter.of(name));
     }
     return ExitCode.DONE;
   }
@@ -302,9 +304,10 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   /**
-   * Makes the new array clustered if the node is in a cluster, unless another bitmap type was requested.
+   * Makes the new array clustered if the node is in a cluster, unless another bitmap type was
+   * requested.
    */
-  private void adoptCluster(NewArrayStart starter) {
+  private void adoptCluster(CreateStartOption starter) {
     Optional<String> ofNode = starter.topology().cluster();
     if (cluster != null && !ofNode.equals(Optional.of(cluster))) {
       throw usage(
@@ -333,8 +336,9 @@ public final class CreateCommand extends DiskSubcommand {
 
   private BitmapKind bitmapKind() {
     Optional<String> objection =
-        SetName.validationError(name)
-            .or(() -> Optional.ofNullable(cluster).flatMap(SetName::clusterValidationError));
+        SuperblockArrayName.validationError(name)
+            .or(() ->
+                Optional.ofNullable(cluster).flatMap(SuperblockArrayName::clusterValidationError));
     if (objection.isPresent()) {
       throw usage("%s", objection.get());
     }
@@ -353,7 +357,7 @@ public final class CreateCommand extends DiskSubcommand {
 
   private void checkSizes(BitmapKind kind) {
     if (!size.isMax() && (size.bytes() == 0 || size.bytes() % 1024 != 0)) {
-      throw usage("--size %s: a multiple of 1K is expected, or max", size);
+      throw usage("--size %s: the size must be a multiple of 1K, or max", size);
     }
     if (bitmapChunk != null && !isValidChunkSize(bitmapChunk)) {
       throw usage("--bitmap-chunk %s: a power of two from 4K to 2G is expected", bitmapChunk);
@@ -394,8 +398,8 @@ public final class CreateCommand extends DiskSubcommand {
 
   private String setName(BitmapKind kind) {
     return kind == BitmapKind.CLUSTERED
-        ? SetName.inSuperblock(cluster, name)
-        : SetName.onHost(HostName.local(), name);
+        ? SuperblockArrayName.inSuperblock(cluster, name)
+        : SuperblockArrayName.onHost(HostName.local(), name);
   }
 
   /** The values of {@code --verify-reads}, spelled as on the command line. */

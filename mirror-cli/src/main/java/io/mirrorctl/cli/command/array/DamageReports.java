@@ -57,9 +57,7 @@ final class DamageReports {
     return report.build();
   }
 
-  /**
-   * Returns the recorded damage entries that the given check result does not already include.
-   */
+  /** Returns the recorded damage entries that the given check result does not already include. */
   static List<Entry> notFoundBy(CheckResult result) {
     BadBlockLog found =
         BadBlockLog.of(
@@ -95,9 +93,7 @@ final class DamageReports {
         .build();
   }
 
-  /**
-   * Describes the given damage entries, followed by advice for each kind of damage.
-   */
+  /** Describes the given damage entries, followed by advice for each kind of damage. */
   static List<String> lines(String array, DamageReport recorded, List<Entry> entries) {
     if (entries.isEmpty()) {
       return List.of();
@@ -145,7 +141,8 @@ final class DamageReports {
   }
 
   /**
-   * Returns whether the report justifies exit status 1. Uncertain sectors alone do not count as a fault.
+   * Returns whether the report justifies exit status 1. Uncertain sectors alone do not count as a
+   * fault.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

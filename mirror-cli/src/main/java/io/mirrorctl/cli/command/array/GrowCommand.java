@@ -115,7 +115,9 @@ public final class GrowCommand extends ArraySubcommand {
       names = "--checksums",
       paramLabel = "on|off",
       description = {
-        "Enable or disable checksums, which identify the correct copy when members" + " differ. Checksums need a thousandth of each disk beyond the end of the array." + " Checksums are computed in the background, and again after the array shrinks.",
+        "Enable or disable checksums, which identify the correct copy when members"
+            + " differ. Checksums need a thousandth of each disk beyond the end of the array."
+            + " Checksums are computed in the background, and again after the array shrinks.",
         "Other nodes keep running. Disable checksums before you change the bitmap."
       })
   private @Nullable Switch checksums;
@@ -196,7 +198,9 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   /**
-   * Rejects a shrink whose size has no unit. Such a shrink is probably a mistake, because mdadm reads a size without a unit as KiB. The error message must therefore not suggest {@code --force}.
+   * Rejects a shrink whose size has no unit. Such a shrink is probably a mistake, because mdadm
+   * reads a size without a unit as KiB. The error message must therefore not suggest {@code
+   * --force}.
    */
   private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
     String typed = command.findOption("--size").originalStringValues().getLast().strip();

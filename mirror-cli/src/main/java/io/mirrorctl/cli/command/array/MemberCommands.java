@@ -27,14 +27,16 @@ public final class MemberCommands {
     private String disk;
 
     /**
-     * Returns the name under which the array knows the disk, or the name that the user typed if the disk is not in the array.
+     * Returns the name under which the array knows the disk, or the name that the user typed if the
+     * disk is not in the array.
      */
     final String disk(Console console) throws IOException, InterruptedException {
       return resolveMemberNames(console, disk).getFirst();
     }
 
     /**
-     * Returns the disk given on the command line. If the argument is one of mdadm's keywords {@code failed} and {@code faulty}, and no member has that name, returns all faulty members instead.
+     * Returns the disk given on the command line. If the argument is one of mdadm's keywords {@code
+     * failed} and {@code faulty}, and no member has that name, returns all faulty members instead.
      */
     final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
       String named = disk(console);

@@ -16,7 +16,8 @@ import java.util.concurrent.TimeoutException;
  */
 final class ScrubInterruptHandler implements AutoCloseable {
   /**
-   * How long to wait for the findings after the cancellation. A healthy node responds within this time.
+   * How long to wait for the findings after the cancellation. A healthy node responds within this
+   * time.
    */
   private static final long TIMEOUT_SECONDS = 10;
 
@@ -43,7 +44,8 @@ final class ScrubInterruptHandler implements AutoCloseable {
   }
 
   /**
-   * Records that all output has been printed and that the process should exit with the given status. Returns that status.
+   * Records that all output has been printed and that the process should exit with the given
+   * status. Returns that status.
    */
   ExitCode ends(ExitCode code) {
     end.complete(code);

@@ -4,7 +4,7 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.CheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
@@ -128,9 +128,7 @@ final class ScrubReports {
     return sectors + "differ: " + groups + verdict;
   }
 
-  /**
-   * Returns advice on the findings. The list is empty if no finding is based on checksums.
-   */
+  /** Returns advice on the findings. The list is empty if no finding is based on checksums. */
   private static List<String> advice(String array, ScrubResult result) {
     List<String> advice = new ArrayList<>();
     if (result.mendedBytes() > 0) {
@@ -141,7 +139,7 @@ final class ScrubReports {
           .forEach(disk ->
               advice.add(
                   "if %s returns corrupt data again, replace it: mirrorctl replace %s %s --with DISK"
-                      .formatted(disk, array, ShellWord.of(disk))));
+                      .formatted(disk, array, ShellQuoter.of(disk))));
     } else if (result.provenBytes() > 0 && !isRepair(result)) {
       advice.add("to repair the corrupt blocks: mirrorctl check %s --mend".formatted(array));
     }

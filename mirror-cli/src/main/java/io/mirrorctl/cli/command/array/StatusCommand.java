@@ -2,12 +2,12 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.base.TestOption;
-import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.command.base.TestExitStatusOption;
+import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.command.iscsi.TargetReports;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.cli.output.Tone;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -37,7 +37,7 @@ public final class StatusCommand extends NodeSubcommand {
   @Option(names = "--watch", description = "Refresh the output every second until interrupted.")
   private boolean watch;
 
-  @Mixin private TestOption test;
+  @Mixin private TestExitStatusOption test;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
@@ -64,7 +64,7 @@ public final class StatusCommand extends NodeSubcommand {
   private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
-    try (var _ = WaitingNotes.with(console, node)) {
+    try (var _ = WaitReasonPrinter.with(console, node)) {
       arrays = node.status();
     }
     Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
@@ -81,7 +81,7 @@ public final class StatusCommand extends NodeSubcommand {
                     askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
     health.ifPresent(known -> report.addAll(HealthReport.of(known, console)));
     console.print(report.build());
-    console.checkOut();
+    console.checkOutputWritten();
     // Nodes of earlier releases have no list of problems.
     return health
         .map(known ->
@@ -91,7 +91,8 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   /**
-   * Returns whether a problem makes {@code --test} fail. A problem on another node counts only if it is critical and concerns an array that both nodes use.
+   * Returns whether a problem makes {@code --test} fail. A problem on another node counts only if
+   * it is critical and concerns an array that both nodes use.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;
@@ -131,7 +132,7 @@ public final class StatusCommand extends NodeSubcommand {
       if (array.raidDisks() == 0) {
         report.line(
             "%1$s : %2$s, see mirrorctl detail %1$s".formatted(array.name(), array.state()),
-            Tone.BAD);
+            OutputSeverity.BAD);
         continue;
       }
       Optional<Problem> critical =
@@ -156,17 +157,19 @@ public final class StatusCommand extends NodeSubcommand {
                   lun(TargetReports.text(array.name(), targets)),
                   critical.map(problem -> "  CRITICAL: " + problem.code()).orElse("")),
           critical.isPresent() || array.inSync() == 0
-              ? Tone.BAD
-              : array.hasAllMembers() ? Tone.PLAIN : Tone.WARNING);
+              ? OutputSeverity.BAD
+              : array.hasAllMembers() ? OutputSeverity.PLAIN : OutputSeverity.WARNING);
       if (health.isEmpty()) {
         risks
             .getOrDefault(array.name(), List.of())
-            .forEach(risk -> report.line("  at risk: " + risk, Tone.BAD));
+            .forEach(risk -> report.line("  at risk: " + risk, OutputSeverity.BAD));
       }
-      array.namesake().ifPresent(notice -> report.line("  note: " + notice, Tone.WARNING));
+      array
+          .namesake()
+          .ifPresent(notice -> report.line("  note: " + notice, OutputSeverity.WARNING));
     }
     if (diskIo != null && !arrays.isEmpty()) {
-      diskIo.notice().ifPresent(notice -> report.line(notice, Tone.WARNING));
+      diskIo.notice().ifPresent(notice -> report.line(notice, OutputSeverity.WARNING));
     }
     return report.build();
   }

@@ -21,7 +21,10 @@ public final class ClusterCommands {
       name = "eject",
       description = {
         "Eject another node from the cluster.",
-        "The ejected node's clients get errors, and another node takes over when the" + " ejected node's lease expires. A running node rejoins automatically, so stop" + " it first to keep it out. Until it rejoins, the node is listed as having left," + " not as lost."
+        "The ejected node's clients get errors, and another node takes over when the"
+            + " ejected node's lease expires. A running node rejoins automatically, so stop"
+            + " it first to keep it out. Until it rejoins, the node is listed as having left,"
+            + " not as lost."
       })
   public static final class Eject extends NodeSubcommand {
     @Parameters(paramLabel = "NODE", description = "The name or number of the node.")
@@ -40,7 +43,7 @@ public final class ClusterCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       var eject = new NodeRequest.Eject(nodeName(victim), fenced);
-      return dryRun.isGiven() ? runDry(console, eject) : order(console, eject);
+      return dryRun.isGiven() ? runDry(console, eject) : sendAndPrint(console, eject);
     }
   }
 
@@ -61,7 +64,7 @@ public final class ClusterCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       LocalAttachments.awaitWriteback(Env.system());
-      return order(console, new NodeRequest.Leave(shutdown));
+      return sendAndPrint(console, new NodeRequest.Leave(shutdown));
     }
   }
 
@@ -92,7 +95,7 @@ public final class ClusterCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      return order(console, request());
+      return sendAndPrint(console, request());
     }
 
     private NodeRequest<NodeRequest.Outcome> request() {
@@ -140,7 +143,7 @@ public final class ClusterCommands {
         throw usage("specify either a node or --none; mirrorctl nodes shows the quorum owner");
       }
 
-      return order(console, new NodeRequest.SetQuorumOwner(owner.map(this::nodeName)));
+      return sendAndPrint(console, new NodeRequest.SetQuorumOwner(owner.map(this::nodeName)));
     }
   }
 }

@@ -6,9 +6,9 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.dlm.member.Stage;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.FencingReport;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.cluster.QuorumReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
@@ -34,7 +34,8 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   /**
-   * Sends a request and returns the response. Returns empty if the node is out of its cluster or its release is too old to know the request.
+   * Sends a request and returns the response. Returns empty if the node is out of its cluster or
+   * its release is too old to know the request.
    */
   private <A> Optional<A> askIfAvailable(NodeRequest<A> request)
       throws IOException, InterruptedException {
@@ -56,7 +57,7 @@ public class NodesCommand extends NodeSubcommand {
       ClusterMembers members,
       Optional<FencingReport> fencing,
       Optional<QuorumReport> quorum,
-      Optional<List<AwayNode>> away) {
+      Optional<List<OfflineNode>> away) {
     Report.Builder report =
         Report.builder()
             .field("cluster", "Cluster", members.cluster())
@@ -79,7 +80,7 @@ public class NodesCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report away(AwayNode node) {
+  private static Report away(OfflineNode node) {
     Optional<String> since =
         Optional.of(node.sinceMillis())
             .filter(millis -> millis > 0)

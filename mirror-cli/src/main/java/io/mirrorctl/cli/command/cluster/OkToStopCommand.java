@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.cluster;
 
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.base.TimeOption;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
@@ -66,7 +66,7 @@ public final class OkToStopCommand extends NodeSubcommand {
       throw usage("--timeout requires --wait");
     }
     try {
-      return TimeOption.parse("--timeout", timeout.get()).toMillis();
+      return DurationOptionParser.parse("--timeout", timeout.get()).toMillis();
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.config;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -65,7 +65,7 @@ final class ConfigFileParser {
 
   private static String text(Path file) throws IOException {
     try {
-      byte[] bytes = SmallFile.read(file);
+      byte[] bytes = SizeLimitedFileIo.read(file);
       return charset(bytes).newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
     } catch (CharacterCodingException e) {
       throw e;

@@ -40,9 +40,7 @@ public sealed interface ConfigValue {
     return error(key, "is %s, but must be %s".formatted(kind(), expected));
   }
 
-  /**
-   * Returns this value as a scalar. Throws a usage error if the value is not a scalar.
-   */
+  /** Returns this value as a scalar. Throws a usage error if the value is not a scalar. */
   default Scalar word(String key) throws CommandException {
     if (this instanceof Scalar word) {
       return word;
@@ -64,9 +62,7 @@ public sealed interface ConfigValue {
     }
   }
 
-  /**
-   * Returns this value as a boolean. Throws a usage error if the value is not a boolean.
-   */
+  /** Returns this value as a boolean. Throws a usage error if the value is not a boolean. */
   default boolean flag(String key) throws CommandException {
     Scalar word = word(key);
     return word.asBoolean()
@@ -85,9 +81,7 @@ public sealed interface ConfigValue {
 
   /** A scalar value (a string, a number, {@code true} or {@code false}) as it was written. */
   record Scalar(Location place, String text) implements ConfigValue {
-    /**
-     * Returns the value as a boolean, if any version of YAML treats its spelling as a boolean.
-     */
+    /** Returns the value as a boolean, if any version of YAML treats its spelling as a boolean. */
     Optional<Boolean> asBoolean() {
       return switch (text) {
         case "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON" -> Optional.of(true);

@@ -23,10 +23,14 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParseResult;
 
 /**
- * The configuration file of a node. The file's keys are the options of the {@code node} command without the leading dashes, so that each setting has one name and one meaning. The file also has the keys {@code disks}, {@code arrays} and {@code targets}.
+ * The configuration file of a node. The file's keys are the options of the {@code node} command
+ * without the leading dashes, so that each setting has one name and one meaning. The file also has
+ * the keys {@code disks}, {@code arrays} and {@code targets}.
+ *
  * @param settings the options in the file
  * @param scan the configured disks and arrays
- * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by array name
+ * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by
+ *     array name
  * @param targets the configured iSCSI targets
  */
 public record NodeConfigFile(
@@ -48,7 +52,8 @@ public record NodeConfigFile(
       ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
 
   /**
-   * The options that locate ZooKeeper. If any of these options is on the command line, all of them are ignored in the file.
+   * The options that locate ZooKeeper. If any of these options is on the command line, all of them
+   * are ignored in the file.
    */
   private static final ImmutableSet<String> ZOOKEEPER_LOCATION_OPTIONS =
       ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
@@ -70,14 +75,14 @@ public record NodeConfigFile(
   public static NodeConfigFile read(Path file, CommandSpec node) throws IOException {
     ConfigValue.Table all = ConfigFileParser.read(file);
     var settings = ImmutableList.<Setting>builder();
-    var arrays = new ArrayEntries();
+    var arrays = new ArrayConfigParser();
     List<String> disks = List.of();
     List<WantedTarget> targets = List.of();
     for (Map.Entry<String, ConfigValue> entry : all.values().entrySet()) {
       String key = entry.getKey();
       ConfigValue value = entry.getValue();
       switch (key) {
-        case DISKS -> disks = ArrayEntries.disks(key, value, DiskSearch::checkPattern);
+        case DISKS -> disks = ArrayConfigParser.disks(key, value, DiskSearch::checkPattern);
         case ARRAYS -> arrays.read(value);
         case TARGETS -> targets = TargetConfigParser.read(value);
         default ->
@@ -190,7 +195,10 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns a warning for each given array whose entry has no {@code coherent} key, because a user may expect {@code --coherent} to apply to it. {@code --coherent} does not apply to arrays in the configuration file. Nodes of earlier releases ignore the option for such arrays, and all nodes must use the same setting.
+   * Returns a warning for each given array whose entry has no {@code coherent} key, because a user
+   * may expect {@code --coherent} to apply to it. {@code --coherent} does not apply to arrays in
+   * the configuration file. Nodes of earlier releases ignore the option for such arrays, and all
+   * nodes must use the same setting.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()

@@ -15,7 +15,10 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParameterException;
 
 /**
- * The parser for the {@code targets} key of a node's configuration file. A target's keys are the options of {@code target create}, a LUN's keys are the options of {@code target map}, and an initiator's keys are the options of {@code target allow}. The values are parsed by those commands.
+ * The parser for the {@code targets} key of a node's configuration file. A target's keys are the
+ * options of {@code target create}, a LUN's keys are the options of {@code target map}, and an
+ * initiator's keys are the options of {@code target allow}. The values are parsed by those
+ * commands.
  */
 public final class TargetConfigParser {
   private static final String TARGETS = "targets";
@@ -111,7 +114,9 @@ public final class TargetConfigParser {
 
   /**
    * Returns the target change that a command would make for one item of a LUN or initiator list.
-   * @param what the key whose value becomes the command's second parameter, after the target name. If the item is a scalar, the item itself is that parameter.
+   *
+   * @param what the key whose value becomes the command's second parameter, after the target name.
+   *     If the item is a scalar, the item itself is that parameter.
    */
   private static TargetChange change(
       TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)

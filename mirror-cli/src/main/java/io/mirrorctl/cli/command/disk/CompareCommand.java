@@ -4,7 +4,7 @@ import com.google.common.collect.RangeSet;
 import com.google.common.collect.TreeRangeSet;
 import com.google.common.io.Closer;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.command.base.TestOption;
+import io.mirrorctl.cli.command.base.TestExitStatusOption;
 import io.mirrorctl.cli.output.ByteProgress;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.BlockDevice;
@@ -16,7 +16,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -40,7 +40,7 @@ public final class CompareCommand extends DiskSubcommand {
       description = "Files, block devices or NBD URLs.")
   private List<String> disks;
 
-  @Mixin private TestOption test;
+  @Mixin private TestExitStatusOption test;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
@@ -52,7 +52,7 @@ public final class CompareCommand extends DiskSubcommand {
       throw usage("compare requires at least two disks");
     }
     List<String> names = distinctDisks(disks);
-    Disks opener = disks();
+    DiskOpener opener = disks();
     try (var closer = Closer.create()) {
       List<ComparedMember> members = new ArrayList<>();
       for (String name : names) {
@@ -68,7 +68,8 @@ public final class CompareCommand extends DiskSubcommand {
    * Opens a disk exclusively, so that no other process writes to it during the comparison. A disk
    * that is not writable is opened read-only.
    */
-  private static BlockDevice open(Disks opener, String disk, Console console) throws IOException {
+  private static BlockDevice open(DiskOpener opener, String disk, Console console)
+      throws IOException {
     try {
       return opener.open(disk, new DeviceAccess.Exclusive());
     } catch (DeviceException e) {

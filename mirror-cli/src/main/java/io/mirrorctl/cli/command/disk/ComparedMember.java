@@ -9,11 +9,11 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
-import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -75,15 +75,15 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
   }
 
   boolean isRecovering() {
-    return superblock.has(Feature.RECOVERY_OFFSET);
+    return superblock.has(SuperblockFeature.RECOVERY_OFFSET);
   }
 
   /** Adds the array sectors that are marked dirty in any slot of this member's bitmap. */
   void addDirtySectors(RangeSet<Long> dirty) throws IOException {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Valid) {
-        SlotImage bits = metadata.readSlot(device, slot);
-        for (SlotImage.ChunkRange run : bits.dirtyRanges()) {
+        BitmapSlotImage bits = metadata.readSlot(device, slot);
+        for (BitmapSlotImage.ChunkRange run : bits.dirtyRanges()) {
           SectorRange from = bits.geometry().chunkRange(run.first());
           SectorRange to = bits.geometry().chunkRange(run.last());
           dirty.add(Range.closedOpen(from.start(), to.end()));

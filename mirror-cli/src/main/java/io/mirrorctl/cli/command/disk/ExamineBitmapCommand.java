@@ -6,9 +6,9 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.node.answer.ByteSize;
 import java.io.IOException;
@@ -158,7 +158,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
         .data("chunkBytes", header.chunksize());
   }
 
-  private static void addBits(SlotImage bits, Report.Builder report) {
+  private static void addBits(BitmapSlotImage bits, Report.Builder report) {
     long chunks = bits.geometry().chunks();
     long dirty = bits.dirtyChunks();
     report

@@ -8,10 +8,10 @@ import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.OwnershipClaimArea;
+import io.mirrorctl.core.format.OwnershipClaimBlock;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
@@ -149,29 +149,30 @@ public final class ExamineCommand extends ExamineSubcommand {
   private static void addClaims(
       BlockDevice device, MemberMetadata metadata, UUID array, Report.Builder report)
       throws IOException {
-    Optional<ClaimArea> area = metadata.claimArea();
+    Optional<OwnershipClaimArea> area = metadata.claimArea();
     if (area.isEmpty()) {
       return;
     }
     List<Report> claims = new ArrayList<>();
-    List<ClaimReadResult> reads = area.get().read(device);
+    List<OwnershipClaimReadResult> reads = area.get().read(device);
     for (int slot = 0; slot < reads.size(); slot++) {
       switch (reads.get(slot)) {
-        case ClaimReadResult.Valid(ClaimBlock block) when block.array().equals(array) -> {
+        case OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+            when block.array().equals(array) -> {
           report.text("Claim of Slot " + slot, text(block));
           claims.add(data(block));
         }
-        case ClaimReadResult.Valid _, ClaimReadResult.Absent _ -> {}
-        case ClaimReadResult.Corrupt corrupt ->
+        case OwnershipClaimReadResult.Valid _, OwnershipClaimReadResult.Absent _ -> {}
+        case OwnershipClaimReadResult.Corrupt corrupt ->
             report.text("Claim of Slot " + slot, corrupt.toString());
-        case ClaimReadResult.Unsupported(int version, int _) ->
+        case OwnershipClaimReadResult.Unsupported(int version, int _) ->
             report.text("Claim of Slot " + slot, "unsupported version %d".formatted(version));
       }
     }
     report.items("claims", claims);
   }
 
-  private static String text(ClaimBlock block) {
+  private static String text(OwnershipClaimBlock block) {
     return "%s by %s, last written %s"
         .formatted(
             block.isHeld() ? "held" : "released",
@@ -179,7 +180,7 @@ public final class ExamineCommand extends ExamineSubcommand {
             Instant.ofEpochMilli(block.writtenMillis()));
   }
 
-  private static Report data(ClaimBlock block) {
+  private static Report data(OwnershipClaimBlock block) {
     return Report.builder()
         .data("slot", block.slot())
         .data("state", block.isHeld() ? "held" : "released")

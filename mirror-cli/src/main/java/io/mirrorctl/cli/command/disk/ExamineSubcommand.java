@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -32,11 +32,12 @@ abstract class ExamineSubcommand extends DiskSubcommand {
       BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException;
 
   /**
-   * Prints the reports of all disks, followed by the disks' problems. Fails if any disk has a problem.
+   * Prints the reports of all disks, followed by the disks' problems. Fails if any disk has a
+   * problem.
    */
   @Override
   protected final ExitCode run(Console console) throws IOException {
-    Disks opener = disks();
+    DiskOpener opener = disks();
     List<Report> reports = new ArrayList<>();
     List<CommandFailure> failures = new ArrayList<>();
     for (String disk : disks(disks)) {

@@ -25,7 +25,8 @@ final class MemberDataReader {
   private static final long LOOK_AHEAD = 1L << 40;
 
   /**
-   * The number of unreadable blocks after which the disk is considered to be failing. Further read errors are no longer narrowed down to single blocks.
+   * The number of unreadable blocks after which the disk is considered to be failing. Further read
+   * errors are no longer narrowed down to single blocks.
    */
   private static final int MAX_SINGLE_BLOCK_FAILURES = 4096;
 
@@ -135,7 +136,8 @@ final class MemberDataReader {
   private record Part(Piece piece, int skipped, BlockSpan span) {}
 
   /**
-   * Reads a range of whole blocks. If the read fails, this method bisects the range to find the unreadable blocks.
+   * Reads a range of whole blocks. If the read fails, this method bisects the range to find the
+   * unreadable blocks.
    */
   private void read(Part part, int at, int length) throws IOException {
     BlockSpan span = part.span();

@@ -7,11 +7,11 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.node.answer.ByteSize;
 import java.time.Instant;
 import java.time.ZoneId;
@@ -87,7 +87,7 @@ final class SuperblockReport {
     report
         .field("data_offset", "Data Offset", s.dataOffset(), sectors(s.dataOffset()))
         .field("super_offset", "Super Offset", s.superOffset(), sectors(s.superOffset()));
-    if (s.has(Feature.RECOVERY_OFFSET)) {
+    if (s.has(SuperblockFeature.RECOVERY_OFFSET)) {
       report.text("Recovery Offset", sectors(s.recoveryOffset()));
     }
     if (s.resyncOffset() != 0 && !s.isClean()) {
@@ -107,7 +107,7 @@ final class SuperblockReport {
   }
 
   private void addState() {
-    if (s.has(Feature.BITMAP_OFFSET)) {
+    if (s.has(SuperblockFeature.BITMAP_OFFSET)) {
       report.text("Internal Bitmap", s.bitmapOffset() + " sectors from superblock");
     }
     report.text("Update Time", time(s.utimeInstant()));
@@ -150,7 +150,9 @@ final class SuperblockReport {
     }
     int entries = s.bblogSize() * SectorRange.SECTOR_BYTES / BAD_BLOCK_ENTRY_BYTES;
     String log = "%d entries available at offset %d sectors".formatted(entries, s.bblogOffset());
-    report.text("Bad Block Log", log + (s.has(Feature.BAD_BLOCKS) ? " - bad blocks present." : ""));
+    report.text(
+        "Bad Block Log",
+        log + (s.has(SuperblockFeature.BAD_BLOCKS) ? " - bad blocks present." : ""));
     if (metadata.badBlockLog() instanceof BadBlockLogReadResult.Valid(var bad)) {
       List<List<Long>> ranges = new ArrayList<>();
       for (SectorRange range : bad.ranges()) {
@@ -235,7 +237,7 @@ final class SuperblockReport {
    */
   private String unusedSpace() {
     long used = s.superOffset() + 72;
-    if (s.has(Feature.BITMAP_OFFSET)) {
+    if (s.has(SuperblockFeature.BITMAP_OFFSET)) {
       long slot = metadata.bitmapArea().map(area -> area.slotRange(0).length()).orElse(8L);
       used = Math.max(used, s.bitmapOffset() + slot);
     }
@@ -262,7 +264,9 @@ final class SuperblockReport {
       case Superblock.ROLE_SPARE -> "spare";
       case Superblock.ROLE_FAULTY -> "faulty";
       case Superblock.ROLE_JOURNAL -> "Journal";
-      default -> (s.has(Feature.REPLACEMENT) ? "Replacement device " : "Active device ") + s.role();
+      default ->
+          (s.has(SuperblockFeature.REPLACEMENT) ? "Replacement device " : "Active device ")
+              + s.role();
     };
   }
 

@@ -3,14 +3,14 @@ package io.mirrorctl.cli.command.disk;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.core.array.internal.ownership.ClaimGuard;
+import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.SuperblockErasure;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -42,11 +42,11 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException {
-    try (OpenDisks open = OpenDisks.toOverwrite(disks(), distinctDisks(disks))) {
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks(), distinctDisks(disks))) {
       List<List<SectorRange>> places = new ArrayList<>();
       for (BlockDevice device : open.devices()) {
         places.add(places(device));
-        ClaimGuard.check(device, Env.system());
+        InUseDiskGuard.check(device, Env.system());
       }
       List<Report> reports = new ArrayList<>();
       for (int i = 0; i < places.size(); i++) {

@@ -3,8 +3,8 @@ package io.mirrorctl.cli.command.iscsi;
 import io.mirrorctl.cli.command.base.GroupCommand;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.cli.output.Tone;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.HeadsStatus;
@@ -53,7 +53,7 @@ public final class HaCommand extends GroupCommand {
   static final class Failover extends NodeSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      return order(console, new NodeRequest.Failover());
+      return sendAndPrint(console, new NodeRequest.Failover());
     }
   }
 
@@ -61,14 +61,16 @@ public final class HaCommand extends GroupCommand {
   static final class Failback extends NodeSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      return order(console, new NodeRequest.Failback());
+      return sendAndPrint(console, new NodeRequest.Failback());
     }
   }
 
   @Command(
       name = "prefer",
       description =
-          "Set the preferred node of a LUN. The preferred node becomes the master" + " within 30 s if it has assembled the array. After an outage, it becomes the" + " master again 30 s after it returns.")
+          "Set the preferred node of a LUN. The preferred node becomes the master"
+              + " within 30 s if it has assembled the array. After an outage, it becomes the"
+              + " master again 30 s after it returns.")
   static final class Prefer extends NodeSubcommand {
     @Parameters(index = "0", paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;
@@ -79,21 +81,24 @@ public final class HaCommand extends GroupCommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
 
-      return order(console, new NodeRequest.Prefer(array(array), nodeName(head)));
+      return sendAndPrint(console, new NodeRequest.Prefer(array(array), nodeName(head)));
     }
   }
 
   @Command(
       name = "renew",
       description =
-          "Serve a LUN again after ZooKeeper has lost the LUN's reservations. First" + " stop the hosts that rely on the reservations, because any allowed initiator" + " can write afterwards. If the target has no mode, run the command on the" + " node that serves the target.")
+          "Serve a LUN again after ZooKeeper has lost the LUN's reservations. First"
+              + " stop the hosts that rely on the reservations, because any allowed initiator"
+              + " can write afterwards. If the target has no mode, run the command on the"
+              + " node that serves the target.")
   static final class Renew extends NodeSubcommand {
     @Parameters(paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      return order(console, new NodeRequest.RenewLun(array(array)));
+      return sendAndPrint(console, new NodeRequest.RenewLun(array(array)));
     }
   }
 
@@ -110,7 +115,7 @@ public final class HaCommand extends GroupCommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
 
-      return order(console, new NodeRequest.ForgetHead(nodeName(head)));
+      return sendAndPrint(console, new NodeRequest.ForgetHead(nodeName(head)));
     }
   }
 
@@ -131,13 +136,14 @@ public final class HaCommand extends GroupCommand {
           .ifPresent(why ->
               report.line(
                   "no node can take over from %s yet: %s".formatted(head.node(), why),
-                  Tone.WARNING));
+                  OutputSeverity.WARNING));
     }
     report.line("").table("luns", status.luns().stream().map(HaCommand::lun).toList());
     for (HeadsStatus.Lun lun : status.luns()) {
       lun.trouble()
-          .ifPresent(
-              why -> report.line("%s is not served: %s".formatted(lun.array(), why), Tone.WARNING));
+          .ifPresent(why ->
+              report.line(
+                  "%s is not served: %s".formatted(lun.array(), why), OutputSeverity.WARNING));
     }
     return report.build();
   }

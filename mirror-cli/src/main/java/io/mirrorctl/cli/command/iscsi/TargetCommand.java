@@ -57,7 +57,7 @@ public final class TargetCommand extends GroupCommand {
 
     @Override
     protected final ExitCode run(Console console) throws IOException, InterruptedException {
-      return order(console, new NodeRequest.ChangeTarget(parsed(() -> change(target))));
+      return sendAndPrint(console, new NodeRequest.ChangeTarget(parsed(() -> change(target))));
     }
   }
 
@@ -147,7 +147,9 @@ public final class TargetCommand extends GroupCommand {
     @Option(
         names = "--shared-with-nbd",
         description =
-            "Let NBD clients write too. NBD clients ignore the reservations and caches" + " of initiators. This option destroys data unless the programs on both" + " sides coordinate their writes.")
+            "Let NBD clients write too. NBD clients ignore the reservations and caches"
+                + " of initiators. This option destroys data unless the programs on both"
+                + " sides coordinate their writes.")
     private boolean sharedWithNbd;
 
     @Option(

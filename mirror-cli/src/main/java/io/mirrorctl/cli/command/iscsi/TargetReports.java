@@ -73,15 +73,14 @@ public final class TargetReports {
   }
 
   /**
-   * Returns a description of the LUN that exports an array, or an empty string if the array is not a LUN.
+   * Returns a description of the LUN that exports an array, or an empty string if the array is not
+   * a LUN.
    */
   public static String text(String array, List<TargetStatus> targets) {
     return place(array, targets).map(LunLocation::toString).orElse("");
   }
 
-  /**
-   * Returns the section of an array's report that describes the array's LUN.
-   */
+  /** Returns the section of an array's report that describes the array's LUN. */
   public static Report lun(String array, List<TargetStatus> targets) {
     Optional<LunLocation> place = place(array, targets);
     Report.Builder report = Report.builder();

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.server;
 
 import com.google.common.net.HostAndPort;
-import io.mirrorctl.cli.command.base.TimeOption;
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -221,7 +221,8 @@ final class ClusterOptions {
   }
 
   /**
-   * Warns if other hosts can reach the embedded ZooKeeper and could therefore modify the cluster's state.
+   * Warns if other hosts can reach the embedded ZooKeeper and could therefore modify the cluster's
+   * state.
    */
   void warn(Console console) {
     listen
@@ -236,7 +237,7 @@ final class ClusterOptions {
   }
 
   private Optional<Duration> session() {
-    return sessionTimeout.map(text -> TimeOption.parse("--session-timeout", text));
+    return sessionTimeout.map(text -> DurationOptionParser.parse("--session-timeout", text));
   }
 
   private PathPolicy paths() {
@@ -263,7 +264,7 @@ final class ClusterOptions {
 
   private ZooKeeperOptions servers(String connect) {
     if (listen.isPresent()) {
-      throw new IllegalArgumentException("--zookeeper-listen is for --embedded-zookeeper only");
+      throw new IllegalArgumentException("--zookeeper-listen requires --embedded-zookeeper");
     }
     ZooKeeperOptions options = ZooKeeperLocation.of(connect, root).cluster(cluster.orElseThrow());
     if (user.isPresent()) {

@@ -5,8 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
-import io.mirrorctl.cli.command.base.TimeOption;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
@@ -20,7 +20,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.control.ControlSocket;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.process.Node;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -176,7 +176,7 @@ public final class NodeCommand extends DiskSubcommand {
             ? config(this.config.get(), console)
             : config(ScanConfig.NONE, List.of());
     if (check) {
-      NodeIscsi.check(config);
+      IscsiFrontEnd.check(config);
       for (WantedTarget target : config.targets().wanted()) {
         target.secretFileProblems().forEach(text -> console.note("%s", text));
       }
@@ -226,7 +226,7 @@ public final class NodeCommand extends DiskSubcommand {
         name.orElseThrow(() ->
             usage("Missing required option: '--name=NAME', or name: in the file of --config"));
     if (called.isEmpty() || called.chars().anyMatch(c -> c <= ' ' || c == 127)) {
-      throw usage("the node's --name \"%s\" is empty or has a blank in it", called);
+      throw usage("the node's --name \"%s\" is empty or contains whitespace", called);
     }
     try {
       List<NodeRequest.Assemble> arrays = assemble.stream().map(this::toAssemble).toList();
@@ -296,7 +296,9 @@ public final class NodeCommand extends DiskSubcommand {
   }
 
   private static Duration diskTimeout(String text) {
-    return text.equalsIgnoreCase("off") ? Duration.ZERO : TimeOption.parse("--disk-timeout", text);
+    return text.equalsIgnoreCase("off")
+        ? Duration.ZERO
+        : DurationOptionParser.parse("--disk-timeout", text);
   }
 
   private NodeRequest.Assemble toAssemble(String text) {

@@ -1,10 +1,10 @@
 package io.mirrorctl.cli.command.server;
 
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.command.base.TimeOption;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -99,8 +99,9 @@ public final class ServeDiskCommand extends Subcommand {
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warn(config.http(), console);
     DiskServer server = DiskServer.start(config, Env.system());
-    ServerLifecycle.onEnd(
-        () -> ServerStop.stop(server, () -> server.announceShutdown(rebuildTimeout), console));
+    ServerLifecycle.onEnd(() ->
+        GracefulServerShutdown.stop(
+            server, () -> server.announceShutdown(rebuildTimeout), console));
     if (!server.isDirect()) {
       console.note(
           "%s is on a file system without direct I/O, so a crash of this host loses"
@@ -113,7 +114,7 @@ public final class ServeDiskCommand extends Subcommand {
 
   private Duration rebuildTimeout() {
     try {
-      return TimeOption.parse("--rebuild-wait", rebuildWait);
+      return DurationOptionParser.parse("--rebuild-wait", rebuildWait);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -121,7 +122,7 @@ public final class ServeDiskCommand extends Subcommand {
 
   private DiskServer.Config config() throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {
-      throw usage("%s is an NBD export already; serve-disk takes a file or block device", disk);
+      throw usage("%s is already an NBD export; serve-disk requires a file or block device", disk);
     }
     try {
       Path path = Path.of(disk(disk));
@@ -157,7 +158,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Returns the state file of a block device. The file is named after the path that the operator typed, because that path may identify the same disk after a reboot.
+   * Returns the state file of a block device. The file is named after the path that the operator
+   * typed, because that path may identify the same disk after a reboot.
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);
@@ -171,12 +173,13 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Copies a state file from the location that the first releases used. Those releases named the file after the kernel's name for the device.
+   * Copies a state file from the location that the first releases used. Those releases named the
+   * file after the kernel's name for the device.
    */
   private static void migrateLegacyState(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {
       try {
-        SmallFile.replace(state, SmallFile.read(former));
+        SizeLimitedFileIo.replace(state, SizeLimitedFileIo.read(former));
       } catch (IOException e) {
         throw new CommandException(
             ExitCode.FAILED,

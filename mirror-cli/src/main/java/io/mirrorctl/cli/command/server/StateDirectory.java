@@ -28,7 +28,8 @@ final class StateDirectory {
   }
 
   /**
-   * Returns the state directory that is actually in use. Container images of earlier releases used {@code ours} as the home directory, and stored the state in a subdirectory of it.
+   * Returns the state directory that is actually in use. Container images of earlier releases used
+   * {@code ours} as the home directory, and stored the state in a subdirectory of it.
    */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");

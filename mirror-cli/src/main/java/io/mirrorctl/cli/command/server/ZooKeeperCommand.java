@@ -25,7 +25,9 @@ import picocli.CommandLine.Parameters;
     })
 public final class ZooKeeperCommand extends Subcommand {
   /**
-   * How long the command waits for the server to join a majority before reporting that it is ready. The wait lets a rolling restart proceed one server at a time, and the limit keeps the first host's boot from blocking.
+   * How long the command waits for the server to join a majority before reporting that it is ready.
+   * The wait lets a rolling restart proceed one server at a time, and the limit keeps the first
+   * host's boot from blocking.
    */
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 

@@ -21,7 +21,11 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A runner that executes a shell command for each event, one at a time and in order, with the event on the command's standard input. Commands run asynchronously, because a node disconnects a listener that blocks its event stream. When the queue is full, further events are only counted, and a separate event reports their number to the command. A command's failure is reported and has no other effect.
+ * A runner that executes a shell command for each event, one at a time and in order, with the event
+ * on the command's standard input. Commands run asynchronously, because a node disconnects a
+ * listener that blocks its event stream. When the queue is full, further events are only counted,
+ * and a separate event reports their number to the command. A command's failure is reported and has
+ * no other effect.
  *
  * <p>Threading: thread-safe.
  */
@@ -94,7 +98,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Returns the next event, or null if there is none. After a null result, the calling thread must stop running commands.
+   * Returns the next event, or null if there is none. After a null result, the calling thread must
+   * stop running commands.
    */
   private @Nullable NodeEvent next() {
     lock.lock();
@@ -112,7 +117,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the runner is marked as idle. After a normal stop, another thread may already have taken over.
+   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the
+   * runner is marked as idle. After a normal stop, another thread may already have taken over.
    */
   private void signalIdle(boolean brokenOff) {
     lock.lock();

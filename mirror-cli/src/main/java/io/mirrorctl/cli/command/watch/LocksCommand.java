@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command.watch;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.DurationFormatter;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.cli.output.TimeSpan;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayLocks;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -83,6 +83,6 @@ public final class LocksCommand extends NodeSubcommand {
   }
 
   private static String text(OptionalLong millis) {
-    return millis.isPresent() ? TimeSpan.text(millis.getAsLong()) : "-";
+    return millis.isPresent() ? DurationFormatter.text(millis.getAsLong()) : "-";
   }
 }

@@ -7,7 +7,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -109,8 +109,10 @@ public final class MonitorCommand extends NodeSubcommand {
             if (told.isNew(event)) {
               deliver(event, console, commands);
             }
-            if (commands == null) { // Check the output only if there is no hook, because a hook is useful even if no process reads the output.
-              console.checkOut();
+            if (commands
+                == null) { // Check the output only if there is no hook, because a hook is useful
+                           // even if no process reads the output.
+              console.checkOutputWritten();
             }
           };
       watchdog.start();
@@ -217,7 +219,7 @@ public final class MonitorCommand extends NodeSubcommand {
   }
 
   private static String text(NodeEvent event) {
-    return PlainText.of(
+    return TerminalTextEscaper.of(
         "%s %s: %s"
             .formatted(
                 event.time().replaceFirst("\\.[0-9]+Z$", "Z"), event.event(), event.sentence()));

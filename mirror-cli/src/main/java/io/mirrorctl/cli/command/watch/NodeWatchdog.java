@@ -7,7 +7,7 @@ import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.health.NodeHealth;
 import java.io.IOException;
 import java.time.Duration;
@@ -17,7 +17,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * A watchdog that reports when the monitored node has died or hangs, because the node cannot report those conditions itself.
+ * A watchdog that reports when the monitored node has died or hangs, because the node cannot report
+ * those conditions itself.
  *
  * <p>Threading: any thread.
  */
@@ -48,7 +49,8 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   /**
-   * Reports the node if it has been silent for too long, and then pings the node. The ping can block.
+   * Reports the node if it has been silent for too long, and then pings the node. The ping can
+   * block.
    */
   void check() {
     checkSilence();
@@ -130,7 +132,7 @@ final class NodeWatchdog implements AutoCloseable {
 
   private void publish(EventKind kind, String predicate) {
     events.accept(
-        Events.ofMonitor(
+        NodeEventFactory.ofMonitor(
             env.wallClock().instant(),
             kind,
             "The node at %s %s".formatted(node.socket(), predicate)));

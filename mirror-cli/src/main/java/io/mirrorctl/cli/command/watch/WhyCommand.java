@@ -2,13 +2,13 @@ package io.mirrorctl.cli.command.watch;
 
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Waiter;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -30,7 +30,7 @@ public final class WhyCommand extends NodeSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    List<Waiter> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
+    List<BlockedOperation> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
     Report.Builder report = Report.builder().addAll(report(console, waiters));
     askIfKnown(new NodeRequest.Problems())
         .map(this::relevant)
@@ -39,9 +39,7 @@ public final class WhyCommand extends NodeSubcommand {
     return ExitCode.DONE;
   }
 
-  /**
-   * Omits the problems of other arrays if the user has named an array.
-   */
+  /** Omits the problems of other arrays if the user has named an array. */
   private Health relevant(Health health) {
     return new Health(
         health.node(),
@@ -52,7 +50,7 @@ public final class WhyCommand extends NodeSubcommand {
         health.stale());
   }
 
-  private static Report report(Console console, List<Waiter> waiters) {
+  private static Report report(Console console, List<BlockedOperation> waiters) {
     Report.Builder report = Report.builder();
     if (!console.isHumanReadable()) {
       return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
@@ -65,7 +63,7 @@ public final class WhyCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report waiter(Waiter waiter) {
+  private static Report waiter(BlockedOperation waiter) {
     return Report.builder()
         .data("array", waiter.array())
         .data("who", waiter.who())
@@ -78,8 +76,9 @@ public final class WhyCommand extends NodeSubcommand {
         .build();
   }
 
-  private static void addLines(Waiter waiter, String indent, String lead, Report.Builder to) {
-    to.line(indent + lead + WaitingNotes.sentence(waiter));
+  private static void addLines(
+      BlockedOperation waiter, String indent, String lead, Report.Builder to) {
+    to.line(indent + lead + WaitReasonPrinter.sentence(waiter));
     waiter.advice().ifPresent(advice -> to.line("%s  (%s)".formatted(indent, advice)));
     waiter.because().forEach(reason -> addLines(reason, indent + "  ", "as ", to));
   }

@@ -8,7 +8,7 @@ import io.mirrorctl.cli.command.CommandRig;
 import io.mirrorctl.cli.command.Http;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Format;
+import io.mirrorctl.cli.output.ReportFormat;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.NewArray;
@@ -196,9 +196,11 @@ class ChecksumCommandsTest {
     spoil(b, 1, "rot");
     var plain = new ScrubResult.Range(8, 8, List.of(List.of("a"), List.of("b")), List.of());
     var found = new ScrubResult("check", true, 1 << 20, 1024, List.of(plain), 0, 512, 0);
-    var console = new Console(null, null, Format.TEXT, false, false);
+    var console = new Console(null, null, ReportFormat.TEXT, false, false);
 
-    done(advice(Format.TEXT.render(List.of(ScrubReports.of(console, "m", found))), "repair .*"));
+    done(
+        advice(
+            ReportFormat.TEXT.render(List.of(ScrubReports.of(console, "m", found))), "repair .*"));
 
     done("check", "m");
   }

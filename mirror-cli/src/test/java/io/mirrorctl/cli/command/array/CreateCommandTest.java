@@ -9,7 +9,7 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.core.format.SetName;
+import io.mirrorctl.core.format.SuperblockArrayName;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -49,7 +49,7 @@ class CreateCommandTest {
     assertThat(run.out()).startsWith("created array vol0\n").contains(first.toString());
     JsonNode member = Cli.run("examine", "--json", second).json();
     assertThat(member.get("set_name").asString())
-        .isEqualTo(SetName.inSuperblock(HostName.local(), "vol0"));
+        .isEqualTo(SuperblockArrayName.inSuperblock(HostName.local(), "vol0"));
     assertThat(member.get("feature_map").asInt()).isEqualTo(1);
     assertThat(member.get("role").asString()).isEqualTo("Active device 1");
     assertThat(member.get("state").asString()).isEqualTo("active");

@@ -17,7 +17,7 @@ import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.DiskServer;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
@@ -135,7 +135,7 @@ class RememberedArraysTest {
           .containsExactly("unix:" + sockets + "/nbd");
       assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(sockets)))
           .isEqualTo("rwx------");
-      Disks.DEFAULT
+      DiskOpener.DEFAULT
           .open("nbd+unix:///vol?socket=" + sockets + "/nbd", new DeviceAccess.ReadOnly())
           .close();
     }

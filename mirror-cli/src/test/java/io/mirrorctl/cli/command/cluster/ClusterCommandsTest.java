@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.CommandRig;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -127,7 +127,7 @@ class ClusterCommandsTest {
 
   private static ConditionFactory soon() {
     return Awaitility.await()
-        .atMost(GiveUp.AFTER)
+        .atMost(TestTimeout.AFTER)
         .pollDelay(Duration.ZERO)
         .pollInterval(Duration.ofMillis(25));
   }

@@ -3,8 +3,8 @@ package io.mirrorctl.cli.command.watch;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Format;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.cli.output.ReportFormat;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeEvent;
 import java.io.IOException;
@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.json.JsonMapper;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class EventHookRunnerTest {
   private static final Duration LONG = Duration.ofSeconds(30);
 
@@ -29,7 +29,11 @@ class EventHookRunnerTest {
   private final StringWriter told = new StringWriter();
   private final Console console =
       new Console(
-          new PrintWriter(new StringWriter()), new PrintWriter(told), Format.TEXT, false, false);
+          new PrintWriter(new StringWriter()),
+          new PrintWriter(told),
+          ReportFormat.TEXT,
+          false,
+          false);
 
   private EventHookRunner commands(String command, Duration limit, int mostWaiting) {
     return new EventHookRunner(

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.cli.command.NodeRig;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -77,7 +77,7 @@ class NodeWatchdogTest {
   }
 
   @Test
-  void aDroppedConnectionIsNoDeathButSilenceIs() {
+  void silenceCountsAsADeathButADroppedConnectionDoesNot() {
     watchdog.disconnected();
     assertThat(events).isEmpty();
     rig.node().kill();
@@ -102,9 +102,9 @@ class NodeWatchdogTest {
                               listening.countDown();
                               watchdog.onEvent(event);
                             })));
-    assertThat(listening.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+    assertThat(listening.await(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
     rig.close();
-    assertThat(Await.ends(stream, GiveUp.AFTER)).isTrue();
+    assertThat(Await.ends(stream, TestTimeout.AFTER)).isTrue();
     watchdog.disconnected();
     checkAfter(NodeWatchdog.TIMEOUT);
     assertThat(events).isEmpty();

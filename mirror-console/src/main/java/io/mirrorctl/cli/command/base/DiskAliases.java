@@ -29,7 +29,8 @@ final class DiskAliases {
   }
 
   /**
-   * Returns whether the text is the short name of a disk. An existing file of the same name takes precedence.
+   * Returns whether the text is the short name of a disk. An existing file of the same name takes
+   * precedence.
    */
   static boolean isAlias(String typed) {
     return ALIAS.matcher(typed).matches() && !new File(typed).exists();

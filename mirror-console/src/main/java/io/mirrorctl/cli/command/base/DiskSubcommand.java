@@ -1,14 +1,15 @@
 package io.mirrorctl.cli.command.base;
 
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
 /**
- * The base class of commands that open disks directly. This class provides the options for disks that are accessed over TLS.
+ * The base class of commands that open disks directly. This class provides the options for disks
+ * that are accessed over TLS.
  */
 public abstract class DiskSubcommand extends Subcommand {
   @Option(
@@ -35,16 +36,17 @@ public abstract class DiskSubcommand extends Subcommand {
   private Optional<Path> key;
 
   /**
-   * Returns an opener for disks that uses the certificates from the command line. If none are given and a disk has a short name, the opener uses the local node's certificates.
+   * Returns an opener for disks that uses the certificates from the command line. If none are given
+   * and a disk has a short name, the opener uses the local node's certificates.
    */
-  protected final Disks disks() throws IOException {
+  protected final DiskOpener disks() throws IOException {
     NbdClientTls given = diskTls();
     boolean usesAlias =
         spec().positionalParameters().stream()
             .filter(parameter -> !parameter.paramLabel().equals("NAME"))
             .flatMap(parameter -> parameter.originalStringValues().stream())
             .anyMatch(DiskAliases::isAlias);
-    return new Disks(
+    return new DiskOpener(
         usesAlias && given.equals(NbdClientTls.DEFAULT) ? parsed(aliases()::tls) : given);
   }
 

@@ -2,9 +2,9 @@ package io.mirrorctl.cli.command.base;
 
 import com.google.common.base.Strings;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.DurationFormatter;
+import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.cli.output.TimeSpan;
-import io.mirrorctl.cli.output.Tone;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.Problem;
@@ -13,9 +13,7 @@ import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 import java.util.List;
 
-/**
- * The renderer of the problem list that the {@code status} and {@code why} commands print.
- */
+/** The renderer of the problem list that the {@code status} and {@code why} commands print. */
 public final class HealthReport {
   private static final String INDENT = " ".repeat(10);
   private static final DateTimeFormatter TIME =
@@ -52,7 +50,7 @@ public final class HealthReport {
                       INDENT,
                       problem.code(),
                       TIME.format(problem.since()),
-                      TimeSpan.text(age),
+                      DurationFormatter.text(age),
                       reporters))
           .line(INDENT + problem.advice());
       String where =
@@ -66,11 +64,11 @@ public final class HealthReport {
   }
 
   /** Returns the colour of a severity. */
-  public static Tone tone(Severity severity) {
+  public static OutputSeverity tone(Severity severity) {
     return switch (severity) {
-      case DEBUG, INFO -> Tone.PLAIN;
-      case WARNING -> Tone.WARNING;
-      case CRITICAL -> Tone.BAD;
+      case DEBUG, INFO -> OutputSeverity.PLAIN;
+      case WARNING -> OutputSeverity.WARNING;
+      case CRITICAL -> OutputSeverity.BAD;
     };
   }
 

@@ -34,12 +34,13 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /**
-   * Sends a request to the node. If the response is slow, this method shows the user what the node is waiting for.
+   * Sends a request to the node. If the response is slow, this method shows the user what the node
+   * is waiting for.
    */
   protected final <A> A ask(Console console, NodeRequest<A> request)
       throws IOException, InterruptedException {
     NodeClient node = node();
-    try (var _ = WaitingNotes.with(console, node)) {
+    try (var _ = WaitReasonPrinter.with(console, node)) {
       return node.ask(request);
     }
   }
@@ -71,7 +72,7 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /** Sends a request to the node and prints what the node did. */
-  protected final ExitCode order(Console console, NodeRequest<NodeRequest.Outcome> request)
+  protected final ExitCode sendAndPrint(Console console, NodeRequest<NodeRequest.Outcome> request)
       throws IOException, InterruptedException {
     String done = ask(console, request).text();
     console.print(Report.builder().data("done", done).line(done).build());
@@ -79,7 +80,8 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /**
-   * Performs a dry run of the requests. This method prints what the requests would change, or fails with the error that the real requests would cause.
+   * Performs a dry run of the requests. This method prints what the requests would change, or fails
+   * with the error that the real requests would cause.
    */
   protected final ExitCode runDry(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {

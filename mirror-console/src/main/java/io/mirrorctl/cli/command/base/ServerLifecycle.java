@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.base;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandFailure;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.process.SystemdNotifier;
 import java.io.Closeable;
 import java.io.IOException;
@@ -19,7 +19,8 @@ public final class ServerLifecycle {
   private ServerLifecycle() {}
 
   /**
-   * Registers an action that runs when the process is about to exit. The service manager is notified before the action runs.
+   * Registers an action that runs when the process is about to exit. The service manager is
+   * notified before the action runs.
    */
   public static void onEnd(Runnable end) {
     Runtime.getRuntime()
@@ -33,7 +34,8 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Extends the stop timeout while the shutdown is making progress, so that the service manager does not kill this process.
+   * Extends the stop timeout while the shutdown is making progress, so that the service manager
+   * does not kill this process.
    */
   public static Future<?> extendStopTimeout(BooleanSupplier advancing) {
     return SystemdNotifier.ofEnvironment()
@@ -42,7 +44,7 @@ public final class ServerLifecycle {
 
   /** Announces that this process is ready, and blocks until a signal terminates it. */
   public static void serve(String readyLine, Console console) throws InterruptedException {
-    String line = PlainText.of(readyLine); // A disk name may contain any characters.
+    String line = TerminalTextEscaper.of(readyLine); // A disk name may contain any characters.
     console.out().println(line);
     console.out().flush();
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();
@@ -65,14 +67,17 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Exits immediately with the given status. Without this call, a process that a signal terminates would exit with the signal's status, as if it had been killed.
+   * Exits immediately with the given status. Without this call, a process that a signal terminates
+   * would exit with the signal's status, as if it had been killed.
    */
   public static void halt(int status) {
     Runtime.getRuntime().halt(status);
   }
 
   /**
-   * Makes a class loader open all its JAR files, which the loader then keeps open. Java normally opens a JAR file only when it first needs a class from that file, and by then an upgrade may have removed the file.
+   * Makes a class loader open all its JAR files, which the loader then keeps open. Java normally
+   * opens a JAR file only when it first needs a class from that file, and by then an upgrade may
+   * have removed the file.
    */
   static void openJars(ClassLoader classes) {
     long _ = classes.resources("in none of them").count(); // The search opens every file.

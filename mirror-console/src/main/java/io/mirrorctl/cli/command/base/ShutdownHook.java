@@ -1,7 +1,8 @@
 package io.mirrorctl.cli.command.base;
 
 /**
- * A JVM shutdown hook that runs an action if a signal terminates this process before the hook is closed.
+ * A JVM shutdown hook that runs an action if a signal terminates this process before the hook is
+ * closed.
  */
 public final class ShutdownHook implements AutoCloseable {
   private final Thread thread;

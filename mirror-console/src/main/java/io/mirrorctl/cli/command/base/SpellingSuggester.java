@@ -4,9 +4,7 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.Optional;
 
-/**
- * A helper that suggests a correction for a misspelled word.
- */
+/** A helper that suggests a correction for a misspelled word. */
 public final class SpellingSuggester {
 
   private SpellingSuggester() {}

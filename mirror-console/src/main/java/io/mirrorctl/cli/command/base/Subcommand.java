@@ -7,7 +7,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNames;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.InvalidPathException;
@@ -42,7 +42,7 @@ public abstract class Subcommand implements Callable<Integer> {
   public final Integer call() throws IOException, InterruptedException {
     Console console = root().console(spec.commandLine());
     ExitCode code = run(console);
-    console.checkOut();
+    console.checkOutputWritten();
     return code.code();
   }
 
@@ -56,7 +56,8 @@ public abstract class Subcommand implements Callable<Integer> {
   }
 
   /**
-   * Returns a client for the local node. Commands that have the option {@code --socket} override this method.
+   * Returns a client for the local node. Commands that have the option {@code --socket} override
+   * this method.
    */
   protected NodeClient node() {
     return new NodeClient(ControlSocket.defaultClientPath());
@@ -104,12 +105,12 @@ public abstract class Subcommand implements Callable<Integer> {
 
   /** Parses the value of an option that takes a duration. */
   protected final Duration time(String option, String typed) {
-    return parsed(() -> TimeOption.parse(option, typed));
+    return parsed(() -> DurationOptionParser.parse(option, typed));
   }
 
   /** Returns the canonical name of a disk, which all commands and nodes use. */
   protected final String disk(String typed) {
-    return parsed(() -> Disks.name(aliases().resolve(typed)));
+    return parsed(() -> DiskOpener.name(aliases().resolve(typed)));
   }
 
   /** Returns the canonical names of disks, which all commands and nodes use. */

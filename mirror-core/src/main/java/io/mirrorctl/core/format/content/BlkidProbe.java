@@ -8,11 +8,13 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * A probe that uses the host's libblkid to identify the contents of a disk, and describes them in human-readable form. The probe finds nothing if the library is not installed.
+ * A probe that uses the host's libblkid to identify the contents of a disk, and describes them in
+ * human-readable form. The probe finds nothing if the library is not installed.
  */
 final class BlkidProbe {
   /**
-   * Types that are ignored because libblkid detects them by looser criteria than mirrorctl. For these types, libblkid may report an empty partition table or a coincidental match.
+   * Types that are ignored because libblkid detects them by looser criteria than mirrorctl. For
+   * these types, libblkid may report an empty partition table or a coincidental match.
    */
   private static final ImmutableSet<String> LOOSE =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -32,7 +34,9 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Signature types that must predate a valid md superblock on the same disk; see {@link Signature#takesSector8}. Some of these signatures have only two bytes, and could match by coincidence.
+   * Signature types that must predate a valid md superblock on the same disk; see {@link
+   * DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could
+   * match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(
@@ -73,13 +77,13 @@ final class BlkidProbe {
 
   /** Returns the first signature found on a disk that is not a member. */
   static Optional<String> find(AlignedReader reader) throws IOException {
-    return find(UnusedRanges.ofDisk(reader.deviceSectors()), reader, LOOSE);
+    return find(UnusedMemberRanges.ofDisk(reader.deviceSectors()), reader, LOOSE);
   }
 
   /** Like {@link #find(AlignedReader)}, but ignores ext2, ext3 and ext4. */
   static Optional<String> findBesideExt(AlignedReader reader) throws IOException {
     return find(
-        UnusedRanges.ofDisk(reader.deviceSectors()),
+        UnusedMemberRanges.ofDisk(reader.deviceSectors()),
         reader,
         ImmutableSet.<String>builder().addAll(LOOSE).addAll(EXT).build());
   }
@@ -87,7 +91,7 @@ final class BlkidProbe {
   /**
    * Returns a signature in a member's unused ranges that may be newer than the member's superblock.
    */
-  static Optional<String> findBesideSuperblock(UnusedRanges free, AlignedReader reader)
+  static Optional<String> findBesideSuperblock(UnusedMemberRanges free, AlignedReader reader)
       throws IOException {
     return find(
         free,
@@ -96,7 +100,8 @@ final class BlkidProbe {
   }
 
   private static Optional<String> find(
-      UnusedRanges places, AlignedReader reader, ImmutableSet<String> ignored) throws IOException {
+      UnusedMemberRanges places, AlignedReader reader, ImmutableSet<String> ignored)
+      throws IOException {
     if (!PartialDiskImage.isSupported()) {
       return Optional.empty();
     }

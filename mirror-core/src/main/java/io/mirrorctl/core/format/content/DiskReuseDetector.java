@@ -13,9 +13,16 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects whether a former member disk may have been reused for something else, such as a partition table or a storage pool. Creating these often leaves the version 1.2 superblock intact, although the superblock is then obsolete.
+ * Detects whether a former member disk may have been reused for something else, such as a partition
+ * table or a storage pool. Creating these often leaves the version 1.2 superblock intact, although
+ * the superblock is then obsolete.
  *
- * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the gap before the data, and the space after the data. Anything within the data area belongs to the array. A format that would have overwritten the superblock must be older than the superblock, and is ignored. A pool that was last written before the array was created is also ignored. An MBR counts as reuse unless the contents of its partitions show that the MBR is older than the array; see {@link MbrAgeCheck}.
+ * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the
+ * gap before the data, and the space after the data. Anything within the data area belongs to the
+ * array. A format that would have overwritten the superblock must be older than the superblock, and
+ * is ignored. A pool that was last written before the array was created is also ignored. An MBR
+ * counts as reuse unless the contents of its partitions show that the MBR is older than the array;
+ * see {@link StaleMbrDetector}.
  */
 public final class DiskReuseDetector {
   private static final SectorRange SUPERBLOCK =
@@ -24,7 +31,9 @@ public final class DiskReuseDetector {
   private DiskReuseDetector() {}
 
   /**
-   * Returns a human-readable description of what the disk has been reused for. Returns empty if the disk is not a member or shows no sign of reuse.
+   * Returns a human-readable description of what the disk has been reused for. Returns empty if the
+   * disk is not a member or shows no sign of reuse.
+   *
    * @param metadata the metadata of this device
    * @throws IOException if the device cannot be read
    */
@@ -34,7 +43,7 @@ public final class DiskReuseDetector {
       return Optional.empty();
     }
     var reader = AlignedReader.ignoringBadSectors(device);
-    UnusedRanges free = UnusedRanges.of(metadata, member);
+    UnusedMemberRanges free = UnusedMemberRanges.of(metadata, member);
     Optional<String> found = findArray(reader, member);
     if (found.isPresent() || free.isBlank(reader)) {
       return found;
@@ -47,8 +56,9 @@ public final class DiskReuseDetector {
   }
 
   private static Optional<String> findPool(
-      UnusedRanges free, AlignedReader reader, Superblock member) throws IOException {
-    for (Signature signature : Signature.find(reader, sectors -> free.contains(sectors))) {
+      UnusedMemberRanges free, AlignedReader reader, Superblock member) throws IOException {
+    for (DiskContentSignature signature :
+        DiskContentSignature.find(reader, sectors -> free.contains(sectors))) {
       boolean older =
           signature.takesSector8()
               || (signature.isLvm()
@@ -67,7 +77,8 @@ public final class DiskReuseDetector {
   }
 
   /**
-   * Finds the superblock of another array, stored at a different location, that was updated more recently than the member's superblock.
+   * Finds the superblock of another array, stored at a different location, that was updated more
+   * recently than the member's superblock.
    */
   private static Optional<String> findArray(AlignedReader reader, Superblock member)
       throws IOException {
@@ -76,16 +87,17 @@ public final class DiskReuseDetector {
         .filter(other ->
             !other.setUuid().equals(member.setUuid())
                 && other.utimeInstant().isAfter(member.utimeInstant()))
-        .map(ForeignData::describe)
+        .map(ExistingDataDetector::describe)
         .findFirst();
   }
 
   /**
-   * Erases all areas that {@link #find} examines for signs of reuse. The metadata and data areas are not changed.
+   * Erases all areas that {@link #find} examines for signs of reuse. The metadata and data areas
+   * are not changed.
    */
   public static void erase(BlockDevice device, MemberMetadata metadata) throws IOException {
     if (metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock member)) {
-      UnusedRanges.of(metadata, member).clear(device);
+      UnusedMemberRanges.of(metadata, member).clear(device);
     }
   }
 
@@ -94,6 +106,7 @@ public final class DiskReuseDetector {
    * sector. Must be called before anything is written to the disk.
    */
   public static void eraseBefore(BlockDevice device, long dataOffset) throws IOException {
-    UnusedRanges.before(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES).clear(device);
+    UnusedMemberRanges.before(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES)
+        .clear(device);
   }
 }

@@ -25,7 +25,9 @@ final class MbrPartitions {
   }
 
   /**
-   * Returns the partitions' ranges, limited to the device. An MBR counts in the logical blocks of the disk on which it was created, but does not record their size. Both common block sizes are therefore tried.
+   * Returns the partitions' ranges, limited to the device. An MBR counts in the logical blocks of
+   * the disk on which it was created, but does not record their size. Both common block sizes are
+   * therefore tried.
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();

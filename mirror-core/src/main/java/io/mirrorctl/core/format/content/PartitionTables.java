@@ -55,7 +55,8 @@ final class PartitionTables {
       return Optional.of(GPT_NAME);
     }
     return hasPartition(mbr(reader), type -> type != PROTECTIVE)
-            && !new MbrAgeCheck(member, Env.system().wallClock().instant()).predatesArray(reader)
+            && !new StaleMbrDetector(member, Env.system().wallClock().instant())
+                .predatesArray(reader)
         ? Optional.of(MBR_NAME)
         : Optional.empty();
   }
@@ -72,7 +73,7 @@ final class PartitionTables {
       throws IOException {
     return partitions(reader).isEmpty()
         ? ImmutableList.of()
-        : new MbrAgeCheck(member, Env.system().wallClock().instant()).unnamed(reader);
+        : new StaleMbrDetector(member, Env.system().wallClock().instant()).unnamed(reader);
   }
 
   static boolean isGpt(AlignedReader reader, long offset) throws IOException {

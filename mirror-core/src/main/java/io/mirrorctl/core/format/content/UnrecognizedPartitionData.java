@@ -11,7 +11,9 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * A check of whether unrecognized data in a member's MBR partitions belongs to the array. Such data is either part of the array's contents, or was written after the disk stopped being a member. The data belongs to the array if another member contains the same data.
+ * A check of whether unrecognized data in a member's MBR partitions belongs to the array. Such data
+ * is either part of the array's contents, or was written after the disk stopped being a member. The
+ * data belongs to the array if another member contains the same data.
  */
 public final class UnrecognizedPartitionData {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;
@@ -47,7 +49,8 @@ public final class UnrecognizedPartitionData {
   }
 
   /**
-   * Returns whether any partition of the disk contains data that no other member has. Unlike {@link #isForeign(Copy, List)}, this method also compares partitions whose contents are recognized.
+   * Returns whether any partition of the disk contains data that no other member has. Unlike {@link
+   * #isForeign(Copy, List)}, this method also compares partitions whose contents are recognized.
    */
   public static boolean isAnyForeign(Copy disk, List<Copy> others) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(disk.device());
@@ -84,7 +87,8 @@ public final class UnrecognizedPartitionData {
   }
 
   /**
-   * Returns whether at least half of the nonzero blocks in {@code own} are identical in {@code other}. An exact match is not required, because a crash can leave a few blocks that differ.
+   * Returns whether at least half of the nonzero blocks in {@code own} are identical in {@code
+   * other}. An exact match is not required, because a crash can leave a few blocks that differ.
    */
   private static boolean isAlike(ByteBuffer own, ByteBuffer other) {
     int blocks = 0;

@@ -8,7 +8,8 @@ import java.nio.ByteOrder;
 import java.util.OptionalLong;
 
 /**
- * A reader for the on-disk labels of volume managers (ZFS and LVM), which helps to determine when the labels were written.
+ * A reader for the on-disk labels of volume managers (ZFS and LVM), which helps to determine when
+ * the labels were written.
  */
 final class VolumeManagerLabels {
   static final String ZFS = "a member of a ZFS pool";
@@ -32,7 +33,8 @@ final class VolumeManagerLabels {
    *
    * @param looked the ranges in which labels are considered
    */
-  static OptionalLong zfsWritten(AlignedReader reader, UnusedRanges looked) throws IOException {
+  static OptionalLong zfsWritten(AlignedReader reader, UnusedMemberRanges looked)
+      throws IOException {
     long latest = -1;
     for (int label = 0; label < 2; label++) {
       long start = (long) label * ZFS_LABEL_BYTES + ZFS_UBERBLOCKS;
@@ -50,7 +52,8 @@ final class VolumeManagerLabels {
   }
 
   /**
-   * Returns whether the LVM label in the given sector points to volume group metadata that overlaps the given range. The range is one that something other than LVM now occupies.
+   * Returns whether the LVM label in the given sector points to volume group metadata that overlaps
+   * the given range. The range is one that something other than LVM now occupies.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -6,9 +6,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
-/**
- * A reader for the device size that a file system or LVM volume recorded when it was created.
- */
+/** A reader for the device size that a file system or LVM volume recorded when it was created. */
 final class VolumeSize {
   private static final int XFS = 0x58465342; // "XFSB"
   private static final int EXT = 1024;

@@ -1,9 +1,9 @@
 /**
  * Detects other content on a disk, so that no command overwrites that content by accident.
  *
- * <p>{@link ForeignData} searches for file systems, partition tables, storage pools and other
- * arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's md
- * superblock. {@link ContentExtent} reads how much of a device its content uses, and {@link
+ * <p>{@link ExistingDataDetector} searches for file systems, partition tables, storage pools and
+ * other arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's
+ * md superblock. {@link DiskContentSize} reads how much of a device its content uses, and {@link
  * UnrecognizedPartitionData} examines partitions whose data has no known signature.
  *
  * <p>Not API: may change in any release.

@@ -4,13 +4,13 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.PartialDiskImage;
+import io.mirrorctl.core.format.ArrayNoteArea;
 import io.mirrorctl.core.format.KernelFixture;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.MemoryImage;
-import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.core.format.Samples;
 import io.mirrorctl.core.format.Samples.Head;
 import io.mirrorctl.core.format.Superblock;
@@ -117,8 +117,9 @@ class DiskReuseDetectorTest {
   @Test
   void aNoteIsNeverMistakenForAnOwner() throws IOException {
     var disk = new SimDisk("a", 4 << 20);
-    NoteArea area = NoteArea.of(Samples.clustered(), List.of()).orElseThrow();
-    area.write(disk, new UUID(1, 2), new NoteArea.Note(2, "mirrorctl-card 1\nowner node n1\n"));
+    ArrayNoteArea area = ArrayNoteArea.of(Samples.clustered(), List.of()).orElseThrow();
+    area.write(
+        disk, new UUID(1, 2), new ArrayNoteArea.Note(2, "mirrorctl-card 1\nowner node n1\n"));
     ByteBuffer note = ByteBuffer.wrap(disk.peek(area.range().startBytes(), 4096));
     for (int sector : new int[] {0, 1024, 1280, 1536, 2040}) {
       assertThat(find(member().put(512L * sector, note.duplicate()))).as("%s", sector).isEmpty();
@@ -128,7 +129,7 @@ class DiskReuseDetectorTest {
   @Test
   void anMbrCountsIfItHasAPartitionThatIsNotThereForAGpt() throws IOException {
     assertThat(find(partition(member(), 0x83))).contains("an MBR partition table");
-    // See MbrAgeCheck.
+    // See StaleMbrDetector.
     assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0))).isEmpty();
     assertThat(find(partition(member(), 0xEE))).isEmpty();
     assertThat(find(partition(member(), 0))).isEmpty();
@@ -210,7 +211,7 @@ class DiskReuseDetectorTest {
 
   @Test
   void theHostsLibraryRecognizesMoreFormats() throws IOException {
-    HostNeeds.require(PartialDiskImage.isSupported(), "the library libblkid.so.1");
+    HostPrerequisites.require(PartialDiskImage.isSupported(), "the library libblkid.so.1");
     assertThat(find(member().put(0, latin1("-rom1fs-"))).orElseThrow()).contains("romfs");
     // This disk is not a member.
     assertThat(find(new Head(SIZE).put(0, latin1("-rom1fs-")))).isEmpty();

@@ -24,7 +24,10 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * A detector for clustered arrays on other nodes that have the same name as a different array on this node. A client that fails over between such nodes would see different data. To allow the comparison, each cluster node records the arrays that it runs (docs/reference/formats.md, Records). Nodes of the first release do not record their arrays.
+ * A detector for clustered arrays on other nodes that have the same name as a different array on
+ * this node. A client that fails over between such nodes would see different data. To allow the
+ * comparison, each cluster node records the arrays that it runs (docs/reference/formats.md,
+ * Records). Nodes of the first release do not record their arrays.
  *
  * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
  */
@@ -33,7 +36,7 @@ final class ArrayNameConflictDetector {
       System.getLogger(ArrayNameConflictDetector.class.getName());
 
   private final ClusterMembership membership;
-  private final Supplier<Collection<NodeArray>> arrays;
+  private final Supplier<Collection<RunningArray>> arrays;
   private final Executor sequence;
   private final AtomicBoolean due = new AtomicBoolean();
 
@@ -48,14 +51,15 @@ final class ArrayNameConflictDetector {
    * @param arrays returns all arrays that this node is currently running
    */
   ArrayNameConflictDetector(
-      ClusterMembership membership, Supplier<Collection<NodeArray>> arrays, Env env) {
+      ClusterMembership membership, Supplier<Collection<RunningArray>> arrays, Env env) {
     this.membership = membership;
     this.arrays = arrays;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /**
-   * Publishes this node's list of arrays after an array has started or stopped. Returns when the list has been recorded or the attempt has failed.
+   * Publishes this node's list of arrays after an array has started or stopped. Returns when the
+   * list has been recorded or the attempt has failed.
    */
   void changed() {
     try {
@@ -72,7 +76,7 @@ final class ArrayNameConflictDetector {
     return new SharedRecords(node.lockspaces(), "arrays");
   }
 
-  private List<NodeArray> shared() {
+  private List<RunningArray> shared() {
     return arrays.get().stream().filter(array -> array.shared().isPresent()).toList();
   }
 
@@ -101,7 +105,7 @@ final class ArrayNameConflictDetector {
       node.membership().onViewChange(this::checkConflicts);
       watchingIncarnation = Optional.of(self);
     }
-    List<NodeArray> own = shared();
+    List<RunningArray> own = shared();
     Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
     for (Incarnation other :
         Await.answer(node.membership().clusterInfo(), "querying the cluster membership").active()) {
@@ -113,16 +117,19 @@ final class ArrayNameConflictDetector {
   }
 
   private void write(SharedRecords records, Incarnation self) throws IOException {
-    List<NodeArray> own = shared();
+    List<RunningArray> own = shared();
     String name = Integer.toString(self.node());
     String text =
         own.stream()
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
-    Optional<SharedRecord> before = Await.answer(records.read(name), "reading the record of arrays");
+    Optional<SharedRecord> before =
+        Await.answer(records.read(name), "reading the record of arrays");
     if (own.isEmpty() && before.isPresent()) {
-      var _ = Await.answer(records.remove(name, before.get().version()), "removing the record of arrays");
+      var _ =
+          Await.answer(
+              records.remove(name, before.get().version()), "removing the record of arrays");
     } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
       OptionalInt version =
           before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
@@ -147,7 +154,7 @@ final class ArrayNameConflictDetector {
     return arrays;
   }
 
-  private void compare(NodeArray array, Map<Incarnation, Map<String, UUID>> others) {
+  private void compare(RunningArray array, Map<Incarnation, Map<String, UUID>> others) {
     String nodes =
         others.entrySet().stream()
             .filter(other -> {

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.Copier;
+import io.mirrorctl.dlm.cluster.ResyncOwner;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
@@ -22,7 +22,8 @@ import java.util.stream.Stream;
  */
 public final class ArrayReports {
   /**
-   * The name of the sync action that computes checksums. Nothing waits for this action, and it does not indicate a problem.
+   * The name of the sync action that computes checksums. Nothing waits for this action, and it does
+   * not indicate a problem.
    */
   private static final String CHECKSUMS = "checksums";
 
@@ -30,15 +31,18 @@ public final class ArrayReports {
 
   /**
    * Returns the current details of an array.
-   * @param gap a notice that the node's configuration is not sufficient to find the array again in its current state, if that is the case
+   *
+   * @param gap a notice that the node's configuration is not sufficient to find the array again in
+   *     its current state, if that is the case
    */
-  public static ArrayDetail detail(NodeArray array, SlotNames slots, Optional<String> gap) {
+  public static ArrayDetail detail(
+      RunningArray array, SlotOwnerLookup slots, Optional<String> gap) {
     return detail(array, slots, slots.sync(array), gap);
   }
 
   /** Describes an array whose sync state the caller has already queried. */
   public static ArrayDetail detail(
-      NodeArray array, SlotNames slots, Optional<SyncState> sync, Optional<String> gap) {
+      RunningArray array, SlotOwnerLookup slots, Optional<SyncState> sync, Optional<String> gap) {
     ArrayStatus status = array.status();
     Optional<Checksums.Status> checksums = array.mirror().checksums().status();
     return new ArrayDetail(
@@ -116,7 +120,7 @@ public final class ArrayReports {
 
   /** Returns a one-line summary of an array. */
   public static ArraySummary summary(
-      NodeArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
+      RunningArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
     ArrayStatus status = array.status();
     StringBuilder map = new StringBuilder("_".repeat(status.raidDisks()));
     for (ArrayStatus.MemberStatus member : status.members()) {
@@ -139,7 +143,7 @@ public final class ArrayReports {
   }
 
   /** Returns the sync state for a copy or check that another node performs. */
-  static SyncState syncElsewhere(ArrayStatus status, Copier.Work work, String node) {
+  static SyncState syncElsewhere(ArrayStatus status, ResyncOwner.Work work, String node) {
     String action =
         switch (work) {
           case COPY -> isRebuilding(status) ? "recovery" : "resync";
@@ -150,7 +154,8 @@ public final class ArrayReports {
   }
 
   /**
-   * Returns the sync state of this node. If checksum computation is paused and other sync work is waiting, the result describes the waiting work.
+   * Returns the sync state of this node. If checksum computation is paused and other sync work is
+   * waiting, the result describes the waiting work.
    */
   public static Optional<SyncState> sync(ArrayStatus status, SyncThread sync) {
     boolean settled = sync.isSettled();

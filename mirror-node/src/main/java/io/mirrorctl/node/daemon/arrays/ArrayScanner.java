@@ -36,9 +36,12 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The scanner that assembles the configured arrays. The scanner runs when the node starts and on request. If the disks of an array are missing at startup, the scanner retries until they appear. The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
+ * The scanner that assembles the configured arrays. The scanner runs when the node starts and on
+ * request. If the disks of an array are missing at startup, the scanner retries until they appear.
+ * The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
  *
- * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even if an array is allowed to start without them. See also {@link DegradedStarts}.
+ * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even
+ * if an array is allowed to start without them. See also {@link DegradedStartPolicy}.
  *
  * <p>Threading: safe to call from any thread; only one scan runs at a time.
  */
@@ -47,7 +50,7 @@ public final class ArrayScanner {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
   /** How long after its start the node expects disks to appear. */
-  private static final long DISK_WAIT_MILLIS = DegradedStarts.GRACE_PERIOD.toMillis();
+  private static final long DISK_WAIT_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
 
   private static final Backoff STARTUP_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(4));
@@ -56,7 +59,7 @@ public final class ArrayScanner {
   private final ScanConfig config;
   private final DiskCatalog catalog;
   private final ScanDecision.ScanningNode looker;
-  private final NodeArrays arrays;
+  private final RunningArrayRegistry arrays;
   private final Env env;
   private final long sinceMillis;
   private final ReentrantLock scanning = new ReentrantLock();
@@ -78,7 +81,8 @@ public final class ArrayScanner {
     private volatile String reason;
 
     /**
-     * Whether the array is no longer wanted. The thread that stops the array sets this flag, even while the array is being assembled.
+     * Whether the array is no longer wanted. The thread that stops the array sets this flag, even
+     * while the array is being assembled.
      */
     private volatile boolean unwanted;
 
@@ -92,7 +96,7 @@ public final class ArrayScanner {
       ScanConfig config,
       DiskCatalog catalog,
       ScanDecision.ScanningNode looker,
-      NodeArrays arrays,
+      RunningArrayRegistry arrays,
       Env env) {
     this.node = node;
     this.config = config;
@@ -104,7 +108,9 @@ public final class ArrayScanner {
   }
 
   /**
-   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the node serves its other arrays in the meantime.
+   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the
+   * node serves its other arrays in the meantime.
+   *
    * @param unwanted returns true to cancel the scan; checked before each array
    */
   public void begin(BooleanSupplier unwanted) throws InterruptedException {
@@ -146,7 +152,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Returns the configured arrays with the options that apply to an automatic start now. During the startup grace period, a writable array requires all its disks.
+   * Returns the configured arrays with the options that apply to an automatic start now. During the
+   * startup grace period, a writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return expectsDisks()
@@ -156,9 +163,7 @@ public final class ArrayScanner {
         : wanted;
   }
 
-  /**
-   * Returns whether the array is writable and is allowed to start with missing members.
-   */
+  /** Returns whether the array is writable and is allowed to start with missing members. */
   private static boolean mayStartDegraded(WantedArray array) {
     return array.run() && !array.readOnly();
   }
@@ -281,7 +286,7 @@ public final class ArrayScanner {
   }
 
   private Map<String, UUID> running() {
-    return arrays.all().stream().collect(toMap(NodeArray::name, NodeArray::uuid));
+    return arrays.all().stream().collect(toMap(RunningArray::name, RunningArray::uuid));
   }
 
   private ScanResult.Entry carryOut(ScanDecision choice) throws InterruptedException {
@@ -313,7 +318,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Tries a degraded start of an array that the node is waiting for, after the normal start has failed for the given reason.
+   * Tries a degraded start of an array that the node is waiting for, after the normal start has
+   * failed for the given reason.
    */
   private ScanResult.Entry startDegraded(
       ScanDecision choice, NodeRequest.Assemble request, String reason) {
@@ -331,7 +337,7 @@ public final class ArrayScanner {
     } catch (IOException e) {
       noteRemedy(name, e);
       return entry(
-          name, choice.uuid(), ScanResult.Outcome.FAILED, DegradedStarts.explain(reason, e));
+          name, choice.uuid(), ScanResult.Outcome.FAILED, DegradedStartPolicy.explain(reason, e));
     }
   }
 
@@ -353,13 +359,13 @@ public final class ArrayScanner {
   }
 
   /** Returns the configured arrays that are not in use yet. */
-  public List<AbsentArray> missing() {
+  public List<NotRunningArray> missing() {
     return missing.keySet().stream()
         .flatMap(name ->
             reason(name)
                 .map(why ->
-                    new AbsentArray(
-                        name, why, AbsentArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
+                    new NotRunningArray(
+                        name, why, NotRunningArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
                 .stream())
         .toList();
   }
@@ -368,7 +374,7 @@ public final class ArrayScanner {
    * Returns the arrays that were in use and will be reassembled, followed by the configured arrays
    * that are not in use yet.
    */
-  public List<AbsentArray> absent() {
+  public List<NotRunningArray> absent() {
     return Stream.concat(
             arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
         .toList();
@@ -382,7 +388,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Stops retrying an array. Returns false if the node was not waiting for the array, or if the array is already running.
+   * Stops retrying an array. Returns false if the node was not waiting for the array, or if the
+   * array is already running.
    */
   public boolean forget(String array) {
     Missing waited = missing.remove(array);

@@ -13,16 +13,16 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.Coherence;
+import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.DiskSelection;
-import io.mirrorctl.node.daemon.disks.Disks;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.io.IOException;
@@ -40,21 +40,23 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.function.Supplier;
 
 /**
- * The component that assembles arrays. On a cluster node, arrays with a clustered bitmap are shared with other nodes; all other arrays are used by this node alone.
+ * The component that assembles arrays. On a cluster node, arrays with a clustered bitmap are shared
+ * with other nodes; all other arrays are used by this node alone.
  *
  * <p>Threading: thread-safe.
  */
 public final class ArrayStarter {
   private final String node;
   private final Duration diskTimeout;
-  private final Disks disks;
+  private final DiskOpener disks;
   private final Optional<ClusterMembership> membership;
-  private final AnnouncedDisks announcements;
-  private final DegradedStarts degraded;
+  private final AnnouncedDiskLocator announcements;
+  private final DegradedStartPolicy degraded;
   private final Env env;
 
   /**
-   * The disks that an operator forced into a clustered array. These disks are accepted again when the array restarts automatically.
+   * The disks that an operator forced into a clustered array. These disks are accepted again when
+   * the array restarts automatically.
    */
   private final Set<String> forced = ConcurrentHashMap.newKeySet();
 
@@ -70,10 +72,10 @@ public final class ArrayStarter {
   public ArrayStarter(
       String node,
       Duration diskTimeout,
-      Disks disks,
+      DiskOpener disks,
       Optional<ClusterMembership> membership,
-      AnnouncedDisks announcements,
-      DegradedStarts degraded,
+      AnnouncedDiskLocator announcements,
+      DegradedStartPolicy degraded,
       Env env) {
     this.degraded = degraded;
     this.node = node;
@@ -89,7 +91,7 @@ public final class ArrayStarter {
    *
    * @param notices receives notices for the operator about disks that could not be opened
    */
-  Mirror start(NodeRequest.Assemble request, StartMode mode, List<String> notices)
+  Mirror start(NodeRequest.Assemble request, DegradedStartMode mode, List<String> notices)
       throws IOException {
     try {
       if (membership.isPresent()) {
@@ -98,7 +100,7 @@ public final class ArrayStarter {
           return share(request, mode, notices, identity, membership.get());
         }
       }
-      if (mode == StartMode.PROVEN_DEGRADED) {
+      if (mode == DegradedStartMode.PROVEN_DEGRADED) {
         throw ArrayException.refused("the array is no longer clustered");
       }
       if (request.coherent()) {
@@ -129,7 +131,8 @@ public final class ArrayStarter {
   }
 
   private ArrayIdentity identity(NodeRequest.Assemble request) throws IOException {
-    try (OpenDisks looked = OpenDisks.open(disks, request.disks(), new DeviceAccess.ReadOnly())) {
+    try (OpenDiskSet looked =
+        OpenDiskSet.open(disks, request.disks(), new DeviceAccess.ReadOnly())) {
       return ArrayIdentity.read(looked.devices());
     }
   }
@@ -139,10 +142,10 @@ public final class ArrayStarter {
    * opened.
    */
   private List<BlockDevice> open(
-      NodeRequest.Assemble request, OpenDisks.Opener opener, List<String> notices)
+      NodeRequest.Assemble request, OpenDiskSet.Opener opener, List<String> notices)
       throws IOException {
     if (!request.run()) {
-      return OpenDisks.open(request.disks(), opener).devices();
+      return OpenDiskSet.open(request.disks(), opener).devices();
     }
     Map<String, IOException> failed = new LinkedHashMap<>();
     var devices = ImmutableList.<BlockDevice>builder();
@@ -153,7 +156,7 @@ public final class ArrayStarter {
         failed.put(disk, e);
       }
     }
-    var open = new OpenDisks(devices.build());
+    var open = new OpenDiskSet(devices.build());
     if (open.devices().isEmpty()) {
       throw failed.values().iterator().next();
     }
@@ -165,21 +168,21 @@ public final class ArrayStarter {
         Optional<Superblock> own = disks.superblock(left.getKey());
         List<Superblock> opened = new ArrayList<>();
         for (BlockDevice device : open.devices()) {
-          Disks.superblock(device).ifPresent(opened::add);
+          DiskOpener.superblock(device).ifPresent(opened::add);
         }
         DiskSelection.refuseNewer(left.getValue(), own, opened);
         notices.add(DiskSelection.LEFT_OUT + left.getValue().getMessage());
       }
       return open.devices();
     } catch (IOException e) {
-      OpenDisks.closeAfter(open, e);
+      OpenDiskSet.closeAfter(open, e);
       throw e;
     }
   }
 
   private Mirror share(
       NodeRequest.Assemble request,
-      StartMode mode,
+      DegradedStartMode mode,
       List<String> notices,
       ArrayIdentity identity,
       ClusterMembership in)
@@ -192,22 +195,23 @@ public final class ArrayStarter {
               .formatted(request.array()));
     }
     ClusterNode joined = in.node();
-    OpenDisks.Opener any = openerFor(joined, in, identity.uuid());
-    OpenDisks.Opener opener = checked(any, request.force());
+    OpenDiskSet.Opener any = openerFor(joined, in, identity.uuid());
+    OpenDiskSet.Opener opener = checked(any, request.force());
     return joined.assemble(
         request.array(),
         open(request, opener, notices),
         options(request),
-        request.coherent() ? Coherence.RANGE_LOCKS : Coherence.CLIENTS,
+        request.coherent() ? WriteCoherenceMode.RANGE_LOCKS : WriteCoherenceMode.CLIENTS,
         announced ->
             announcements.find(
-                announced, // The node that is adding the disk has already checked the disk server named in its announcement.
+                announced, // The node that is adding the disk has already checked the disk server
+                           // named in its announcement.
                 disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
-        new ClusterNode.Start(degraded.witness(), mode == StartMode.PROVEN_DEGRADED));
+        new ClusterNode.Start(degraded.witness(), mode == DegradedStartMode.PROVEN_DEGRADED));
   }
 
   /** Returns an opener that accepts only disks on which all nodes see the same data. */
-  private OpenDisks.Opener checked(OpenDisks.Opener opener, boolean force) {
+  private OpenDiskSet.Opener checked(OpenDiskSet.Opener opener, boolean force) {
     return name -> {
       BlockDevice disk = opener.open(name);
       try {
@@ -219,7 +223,7 @@ public final class ArrayStarter {
         }
         return disk;
       } catch (IOException | RuntimeException e) {
-        OpenDisks.closeAfter(disk, e);
+        OpenDiskSet.closeAfter(disk, e);
         throw e;
       }
     };
@@ -227,9 +231,10 @@ public final class ArrayStarter {
 
   /**
    * Refuses to share the array with other nodes if they might not see the same data.
+   *
    * @param force whether the operator confirms that all nodes see the same data
    */
-  void checkShareable(NodeArray array, boolean force) throws IOException {
+  void checkShareable(RunningArray array, boolean force) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
       Optional<MeteredDisk> disk = disk(member.disk());
       if (disk.isPresent() && !SharedDiskCheck.isConsistent(disk.get())) {
@@ -241,7 +246,7 @@ public final class ArrayStarter {
     }
   }
 
-  private OpenDisks.Opener openerFor(ClusterNode joined, ClusterMembership in, UUID array) {
+  private OpenDiskSet.Opener openerFor(ClusterNode joined, ClusterMembership in, UUID array) {
     var access = new DeviceAccess.SharedBy(in.cluster() + "/" + array);
     var self = new NodeIdentity(joined.ensemble(), joined.self().node(), joined.self().number());
     return in.hasReservations()
@@ -264,11 +269,11 @@ public final class ArrayStarter {
    * Returns the detector of conflicting array names in the node's cluster, if the node is in a
    * cluster.
    */
-  Optional<ArrayNameConflictDetector> namesakes(Supplier<Collection<NodeArray>> arrays) {
+  Optional<ArrayNameConflictDetector> namesakes(Supplier<Collection<RunningArray>> arrays) {
     return membership.map(in -> new ArrayNameConflictDetector(in, arrays, env));
   }
 
-  DegradedStarts degradedStarts() {
+  DegradedStartPolicy degradedStarts() {
     return degraded;
   }
 
@@ -295,7 +300,7 @@ public final class ArrayStarter {
    *
    * @param force whether to accept the disk even if other nodes might not see the same data on it
    */
-  BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
+  BlockDevice openFor(RunningArray array, String disk, boolean force) throws IOException {
     if (array.shared().isPresent() && membership.isPresent()) {
       ClusterMembership in = membership.get();
       UUID uuid = array.status().uuid();

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.readd.FailureRecord;
 import io.mirrorctl.core.readd.FailureStore;
 import java.io.IOException;
@@ -15,7 +15,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A store that keeps the {@link FailureRecord} of an unshared array in the node's state directory.
  *
- * <p>If the file cannot be written, for example on a full file system, the record is kept in memory and the outdated file is deleted. An outdated file could permit a re-add that has been cancelled.
+ * <p>If the file cannot be written, for example on a full file system, the record is kept in memory
+ * and the outdated file is deleted. An outdated file could permit a re-add that has been cancelled.
  */
 final class FileFailureStore implements FailureStore {
   private static final System.Logger LOG = System.getLogger(FileFailureStore.class.getName());
@@ -26,6 +27,7 @@ final class FileFailureStore implements FailureStore {
 
   /**
    * Creates the store.
+   *
    * @param file the file for the record, or empty if the node keeps no state
    */
   FileFailureStore(Optional<Path> file) {
@@ -47,7 +49,7 @@ final class FileFailureStore implements FailureStore {
 
   private static FailureRecord load(Path path) {
     try {
-      return FailureRecord.decode(SmallFile.readText(path));
+      return FailureRecord.decode(SizeLimitedFileIo.readText(path));
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
@@ -61,7 +63,7 @@ final class FileFailureStore implements FailureStore {
   private void save(Path path, FailureRecord next) throws IOException {
     try {
       Files.createDirectories(path.getParent());
-      SmallFile.replace(path, next.encode().getBytes(StandardCharsets.UTF_8));
+      SizeLimitedFileIo.replace(path, next.encode().getBytes(StandardCharsets.UTF_8));
       unsaved = false;
     } catch (IOException e) {
       deleteOutdated(path);
@@ -79,7 +81,7 @@ final class FileFailureStore implements FailureStore {
   private static void deleteOutdated(Path path) throws IOException {
     try {
       if (Files.exists(path)) {
-        SmallFile.delete(path);
+        SizeLimitedFileIo.delete(path);
       }
     } catch (IOException e) {
       throw new IOException(

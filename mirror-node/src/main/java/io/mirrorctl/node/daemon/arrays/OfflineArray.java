@@ -1,20 +1,23 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.disks.Reassembly;
+import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An array that went offline and restarts when the node rejoins its cluster or the array's disks respond again.
+ * An array that went offline and restarts when the node rejoins its cluster or the array's disks
+ * respond again.
+ *
  * @param last the array's last summary
  * @param shared whether the array is shared with other nodes
- * @param pathLost whether the array went offline because its disks were unreachable, rather than because the node's incarnation ended
+ * @param pathLost whether the array went offline because its disks were unreachable, rather than
+ *     because the node's incarnation ended
  * @param sinceMillis the time at which the array went offline, on the environment's clock
  */
 public record OfflineArray(
-    Reassembly reassembly,
+    ReassemblyParameters reassembly,
     ArraySummary last,
     String reason,
     boolean shared,
@@ -26,7 +29,7 @@ public record OfflineArray(
    */
   private static final long SPARES_MILLIS = 120_000;
 
-  static OfflineArray of(NodeArray array, String reason, boolean pathLost, long nowMillis) {
+  static OfflineArray of(RunningArray array, String reason, boolean pathLost, long nowMillis) {
     return new OfflineArray(
         array.reassembly(),
         ArrayReports.summary(array, List.of(), Optional.empty()),
@@ -45,12 +48,12 @@ public record OfflineArray(
     return last.unavailable(cause().state());
   }
 
-  AbsentArray absent(long nowMillis) {
-    return new AbsentArray(name(), reason, cause(), OptionalLong.of(nowMillis - sinceMillis));
+  NotRunningArray absent(long nowMillis) {
+    return new NotRunningArray(name(), reason, cause(), OptionalLong.of(nowMillis - sinceMillis));
   }
 
-  private AbsentArray.Cause cause() {
-    return pathLost ? AbsentArray.Cause.PATH_LOST : AbsentArray.Cause.HALTED;
+  private NotRunningArray.Cause cause() {
+    return pathLost ? NotRunningArray.Cause.PATH_LOST : NotRunningArray.Cause.HALTED;
   }
 
   String text() {
@@ -70,7 +73,7 @@ public record OfflineArray(
   }
 
   /** Returns the reassembly to attempt at the given time. */
-  Reassembly reassembly(long nowMillis) {
+  ReassemblyParameters reassembly(long nowMillis) {
     return nowMillis - sinceMillis < SPARES_MILLIS ? reassembly : reassembly.withoutSpares();
   }
 }

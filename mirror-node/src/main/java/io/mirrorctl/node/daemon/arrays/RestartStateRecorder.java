@@ -9,7 +9,7 @@ import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.lang.System.Logger.Level;
 import java.util.LinkedHashSet;
 import java.util.Map;
@@ -21,7 +21,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * A recorder of the state that the node needs at its next start to find the current disks of its arrays. The recorder stores the disks' names, and reports disks that the configuration does not cover. It also stores which hosts have the arrays attached.
+ * A recorder of the state that the node needs at its next start to find the current disks of its
+ * arrays. The recorder stores the disks' names, and reports disks that the configuration does not
+ * cover. It also stores which hosts have the arrays attached.
  *
  * <p>Threading: thread-safe. Files are read and written on threads of the environment.
  */
@@ -40,7 +42,8 @@ public final class RestartStateRecorder {
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
-   * The phaser that tracks pending writes. It has one party for this object and one for each pending write.
+   * The phaser that tracks pending writes. It has one party for this object and one for each
+   * pending write.
    */
   private final Phaser pendingWrites = new Phaser(1);
 
@@ -79,7 +82,7 @@ public final class RestartStateRecorder {
   }
 
   /** Handles an event of a running array. */
-  void onEvent(NodeArray array, ArrayEvent event) {
+  void onEvent(RunningArray array, ArrayEvent event) {
     boolean isAboutMembers =
         event instanceof ArrayEvent.MemberAdded
             || event instanceof ArrayEvent.MemberInSync
@@ -91,14 +94,16 @@ public final class RestartStateRecorder {
   }
 
   /** Called when the array's set of disks has changed. */
-  void changed(NodeArray array) {
+  void changed(RunningArray array) {
     later(() -> recordAndCheck(array));
   }
 
   /**
-   * Returns the attach lock of an array. The lock remembers which host last attached the array, even across a restart of the node. For a shared array, the cluster records that host, and this node's own record is invalidated.
+   * Returns the attach lock of an array. The lock remembers which host last attached the array,
+   * even across a restart of the node. For a shared array, the cluster records that host, and this
+   * node's own record is invalidated.
    */
-  public AttachLock attachLock(NodeArray array) {
+  public AttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {
       if (!last.claim(array.uuid()).equals(AttachLock.Claim.ELSEWHERE)) {
         recordDisks(array);
@@ -122,7 +127,7 @@ public final class RestartStateRecorder {
         });
   }
 
-  private void recordDisks(NodeArray array) {
+  private void recordDisks(RunningArray array) {
     if (!DiskSelection.isInspection(array.request())) {
       last.keep(
           array.name(), new LastKnownDisks.Last(array.uuid(), names(array), array.inSyncDevices()));
@@ -135,9 +140,11 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns the current names of the array's disks, their persistent names, and the kernel-assigned names in the assemble request. If one of these names refers to a different disk after a reboot, the operator did not choose that disk.
+   * Returns the current names of the array's disks, their persistent names, and the kernel-assigned
+   * names in the assemble request. If one of these names refers to a different disk after a reboot,
+   * the operator did not choose that disk.
    */
-  private static ImmutableList<String> names(NodeArray array) {
+  private static ImmutableList<String> names(RunningArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
     array.usedDisks().stream().map(DeviceNames.HOST::best).forEach(names::add);
     array.usedDisks().stream().map(DeviceNames.HOST::currentName).forEach(names::add);
@@ -145,7 +152,7 @@ public final class RestartStateRecorder {
     return ImmutableList.copyOf(names);
   }
 
-  private void recordAndCheck(NodeArray array) {
+  private void recordAndCheck(RunningArray array) {
     recordDisks(array);
     Optional<String> gap = gap(array);
     String before =
@@ -154,14 +161,17 @@ public final class RestartStateRecorder {
             : reportedGaps.remove(array.name());
     if (gap.isPresent() && !gap.get().equals(before)) {
       events.publish(
-          Events.notConfigured(events.now(), array.name(), gap.get()), LOG, Level.WARNING);
+          NodeEventFactory.notConfigured(events.now(), array.name(), gap.get()),
+          LOG,
+          Level.WARNING);
     }
   }
 
   /**
-   * Returns a description of what the configuration lacks in order to find the array's current disks, or empty if nothing is missing.
+   * Returns a description of what the configuration lacks in order to find the array's current
+   * disks, or empty if nothing is missing.
    */
-  Optional<String> gap(NodeArray array) {
+  Optional<String> gap(RunningArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());
   }
 }

@@ -27,7 +27,13 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * The attachment lock of a clustered array, which is the lock {@code attached} in the array's lockspace. The node whose client has the array attached holds the lock in PW mode. A node first acquires the lock in EX mode, and so waits until the previous client's node has released the lock or can no longer write. The value block records the last client: 16 bytes of ID, the name, and 8 bytes for the number of the claim. If a node dies while holding PW, the lockspace marks the value block as invalid. The value block is used nevertheless, because it still contains the dead node's last value.
+ * The attachment lock of a clustered array, which is the lock {@code attached} in the array's
+ * lockspace. The node whose client has the array attached holds the lock in PW mode. A node first
+ * acquires the lock in EX mode, and so waits until the previous client's node has released the lock
+ * or can no longer write. The value block records the last client: 16 bytes of ID, the name, and 8
+ * bytes for the number of the claim. If a node dies while holding PW, the lockspace marks the value
+ * block as invalid. The value block is used nevertheless, because it still contains the dead node's
+ * last value.
  */
 final class SharedAttachLock implements AttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -43,9 +49,7 @@ final class SharedAttachLock implements AttachLock {
   @GuardedBy("this")
   private Claim own = Claim.NONE;
 
-  /**
-   * The most recent request on the lock. The lock accepts only one request at a time.
-   */
+  /** The most recent request on the lock. The lock accepts only one request at a time. */
   @GuardedBy("this")
   private CompletableFuture<LockOutcome> last =
       CompletableFuture.completedFuture(new LockOutcome.Released());
@@ -121,7 +125,9 @@ final class SharedAttachLock implements AttachLock {
   }
 
   /**
-   * Notifies the client that holds the lock that another node is waiting. The lock manager reports only the first blocked request after each grant, so this method requests a new grant afterwards.
+   * Notifies the client that holds the lock that another node is waiting. The lock manager reports
+   * only the first blocked request after each grant, so this method requests a new grant
+   * afterwards.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

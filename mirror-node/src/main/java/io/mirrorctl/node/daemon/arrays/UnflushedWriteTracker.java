@@ -4,7 +4,10 @@ import java.util.function.Predicate;
 import java.util.function.ToLongFunction;
 
 /**
- * A tracker that detects when unflushed writes may have been lost because their device was replaced. The tracker remembers which device has received writes since the last flush. If the next write or flush goes to a different device, the earlier writes may be lost. Every flush that began before the lost writes were first reported must also report them.
+ * A tracker that detects when unflushed writes may have been lost because their device was
+ * replaced. The tracker remembers which device has received writes since the last flush. If the
+ * next write or flush goes to a different device, the earlier writes may be lost. Every flush that
+ * began before the lost writes were first reported must also report them.
  */
 final class UnflushedWriteTracker<T> {
   private final Predicate<T> flushedAtItsEnd;
@@ -17,21 +20,23 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose own count of write losses was read last, or null if there is none. {@code ofCounted} holds that count.
+   * The device whose own count of write losses was read last, or null if there is none. {@code
+   * ofCounted} holds that count.
    */
   private T counted;
 
   private long ofCounted;
 
-  /**
-   * The total number of write losses that all successive devices have counted themselves.
-   */
+  /** The total number of write losses that all successive devices have counted themselves. */
   private long sum;
 
   /**
    * Creates a tracker.
-   * @param flushedAtItsEnd whether a replaced device was flushed when it stopped, so that it lost no writes
-   * @param ownLosses how often a device lost writes while it was in use; the device reports these losses itself
+   *
+   * @param flushedAtItsEnd whether a replaced device was flushed when it stopped, so that it lost
+   *     no writes
+   * @param ownLosses how often a device lost writes while it was in use; the device reports these
+   *     losses itself
    */
   UnflushedWriteTracker(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
     this.flushedAtItsEnd = flushedAtItsEnd;
@@ -58,7 +63,8 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns whether the given device has unflushed writes, and marks them as flushed. If the flush fails, the caller must record the writes again.
+   * Returns whether the given device has unflushed writes, and marks them as flushed. If the flush
+   * fails, the caller must record the writes again.
    */
   synchronized boolean take(T now) {
     detectLoss(now);
@@ -77,7 +83,8 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns how often writes may have been lost, either within a device or because a device was replaced.
+   * Returns how often writes may have been lost, either within a device or because a device was
+   * replaced.
    */
   synchronized long losses(T now) {
     detectLoss(now);
@@ -100,9 +107,7 @@ final class UnflushedWriteTracker<T> {
     ofCounted = Math.max(ofCounted, own);
   }
 
-  /**
-   * Returns the total number of write losses that were known at the last count.
-   */
+  /** Returns the total number of write losses that were known at the last count. */
   synchronized long losses() {
     return losses + sum;
   }

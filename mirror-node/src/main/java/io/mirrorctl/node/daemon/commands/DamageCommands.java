@@ -12,9 +12,9 @@ import io.mirrorctl.node.daemon.DamageReport.Kind;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SavedCopies;
+import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -30,24 +30,26 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread.
  */
-record DamageCommands(NodeConfig config, NodeArrays arrays, WaitCommands waits) {
+record DamageCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCommands waits) {
   CheckResult check(NodeRequest.Check request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = arrays.find(request.array());
+    RunningArray array = arrays.find(request.array());
     long position = array.mirror().scrubbing().resumePosition();
     long from = request.restart() ? 0 : position;
     Scrubbing.Correction correction =
         request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
     ScrubResult found =
         waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
-    if (found.complete()) { // Save the damage log only after a complete check. An incomplete check may mean that the array is stopping, and stopping saves the log too.
+    if (found
+        .complete()) { // Save the damage log only after a complete check. An incomplete check may
+                       // mean that the array is stopping, and stopping saves the log too.
       array.mirror().damage().save();
     }
     return new CheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));
   }
 
   DamageReport damage(NodeRequest.Damage request) throws IOException {
-    NodeArray array = arrays.find(request.array());
+    RunningArray array = arrays.find(request.array());
     if (request.acknowledge()) {
       acknowledge(array);
     } else {
@@ -56,19 +58,19 @@ record DamageCommands(NodeConfig config, NodeArrays arrays, WaitCommands waits) 
     return report(array);
   }
 
-  private void acknowledge(NodeArray array) throws IOException {
+  private void acknowledge(RunningArray array) throws IOException {
     if (array.mirror().isReadOnly()) {
       throw ArrayException.failed(
           array.name() + " was assembled read-only; stop it and assemble it without --readonly");
     }
     array.mirror().damage().acknowledge();
-    Optional<Path> directory = SavedCopies.directory(config, array);
+    Optional<Path> directory = DiscardedDataFileStore.directory(config, array);
     if (directory.isPresent()) {
-      SavedCopies.delete(directory.get());
+      DiscardedDataFileStore.delete(directory.get());
     }
   }
 
-  private DamageReport report(NodeArray array) {
+  private DamageReport report(RunningArray array) {
     DamageRecord findings = array.mirror().damage().findings();
     Map<String, Long> wrongBlocks = new TreeMap<>();
     for (ArrayStatus.MemberStatus member : array.status().members()) {
@@ -84,7 +86,9 @@ record DamageCommands(NodeConfig config, NodeArrays arrays, WaitCommands waits) 
             .toList(),
         wrongBlocks,
         findings.checkPosition() * SectorRange.SECTOR_BYTES,
-        SavedCopies.directory(config, array).filter(Files::isDirectory).map(Path::toString));
+        DiscardedDataFileStore.directory(config, array)
+            .filter(Files::isDirectory)
+            .map(Path::toString));
   }
 
   private static Stream<DamageReport.Entry> entries(Kind kind, BadBlockLog sectors) {

@@ -7,18 +7,18 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.content.ContentExtent;
+import io.mirrorctl.core.format.content.DiskContentSize;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.control.ControlServer;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.io.IOException;
 import java.util.Optional;
 
@@ -29,31 +29,35 @@ import java.util.Optional;
  * <p>Threading: safe to call from any thread.
  */
 final class DiskCommands {
-  private final SlotNames slots;
-  private final NodeArrays arrays;
-  private final NodeIscsi iscsi;
-  private final OfflineChanges atStop;
-  private final ChecksumChanges checksums;
-  private final AnnouncedDisks announcements;
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
+  private final IscsiFrontEnd iscsi;
+  private final OfflineArrayReconfigurer atStop;
+  private final ChecksumSettingCommands checksums;
+  private final AnnouncedDiskLocator announcements;
   private final Env env;
 
   DiskCommands(
-      SlotNames slots, NodeArrays arrays, NodeIscsi iscsi, AnnouncedDisks announcements, Env env) {
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
+      IscsiFrontEnd iscsi,
+      AnnouncedDiskLocator announcements,
+      Env env) {
     this.slots = slots;
     this.arrays = arrays;
     this.iscsi = iscsi;
-    this.atStop = new OfflineChanges(slots, arrays, iscsi);
-    this.checksums = new ChecksumChanges();
+    this.atStop = new OfflineArrayReconfigurer(slots, arrays, iscsi);
+    this.checksums = new ChecksumSettingCommands();
     this.announcements = announcements;
     this.env = env;
   }
 
-  NodeArray add(NodeRequest.Add request, ControlServer.Listener listener)
+  RunningArray add(NodeRequest.Add request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+    RunningArray array = changeable(request.array());
     if (array.has(request.disk())) {
       DryRun.Entry _ = checkInPlace(array, request);
-      NodeArray _ = change(array, () -> array.members().remove(request.disk()));
+      RunningArray _ = change(array, () -> array.members().remove(request.disk()));
     }
     return addDisk(
         array,
@@ -64,11 +68,12 @@ final class DiskCommands {
   }
 
   /**
-   * Re-adds a disk. The command also succeeds if the automatic re-add has already returned the disk to the array.
+   * Re-adds a disk. The command also succeeds if the automatic re-add has already returned the disk
+   * to the array.
    */
-  NodeArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
+  RunningArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+    RunningArray array = changeable(request.array());
     try {
       return reAdd(array, request, listener);
     } catch (IOException e) {
@@ -79,8 +84,8 @@ final class DiskCommands {
     }
   }
 
-  private NodeArray reAdd(
-      NodeArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
+  private RunningArray reAdd(
+      RunningArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     if (array.has(request.disk())) {
       return change(array, () -> array.members().reAdd(request.disk()));
@@ -93,9 +98,9 @@ final class DiskCommands {
         (shared, disk) -> shared.reAdd(disk, searchTimeout(array, disk, listener)));
   }
 
-  NodeArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
+  RunningArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+    RunningArray array = changeable(request.array());
     if (array.has(request.with())) {
       return change(array, () -> array.members().replaceWithSpare(request.disk(), request.with()));
     }
@@ -110,21 +115,22 @@ final class DiskCommands {
   }
 
   /**
-   * Fails a disk. This command runs concurrently with other changes, because another change may be blocked on the same disk.
+   * Fails a disk. This command runs concurrently with other changes, because another change may be
+   * blocked on the same disk.
    */
-  NodeArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+  RunningArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
     apply(array, () -> array.members().fail(request.disk()));
     return array;
   }
 
-  NodeArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+  RunningArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
     return change(array, () -> array.members().remove(request.disk()));
   }
 
-  NodeArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+  RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
     return change(
         array,
         () -> {
@@ -142,17 +148,17 @@ final class DiskCommands {
         });
   }
 
-  private String wouldGrow(NodeArray array, NodeRequest.Grow request) throws IOException {
+  private String wouldGrow(RunningArray array, NodeRequest.Grow request) throws IOException {
     boolean recomputesChecksums = checksums.areRecomputed(array, request);
     if (request.sizeBytes().isPresent()) {
       checkContentsFit(array, sectors(array, request));
     }
-    return new DryRuns(arrays).grow(array, request)
+    return new DryRunDescriber(arrays).grow(array, request)
         + (recomputesChecksums ? ", and its checksums would be computed again" : "");
   }
 
   /** Refuses to truncate a recognized file system or partition, even with {@code --force}. */
-  private void checkContentsFit(NodeArray array, long sectors) throws IOException {
+  private void checkContentsFit(RunningArray array, long sectors) throws IOException {
     if (sectors >= array.status().sizeSectors()) {
       return;
     }
@@ -161,7 +167,7 @@ final class DiskCommands {
             .use(array.uuid())
             .map(use -> use.lun().blockSize())
             .orElse(array.mirror().sectorBytes());
-    Optional<ContentExtent> contents = ContentExtent.of(array.mirror().device(), sectorBytes);
+    Optional<DiskContentSize> contents = DiskContentSize.of(array.mirror().device(), sectorBytes);
     if (contents.isPresent() && contents.get().sectors() > sectors) {
       throw ArrayException.refused(
           "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs -a on the attached array"
@@ -171,7 +177,7 @@ final class DiskCommands {
   }
 
   /** Returns the requested size in sectors. */
-  static long sectors(NodeArray array, NodeRequest.Grow request) throws IOException {
+  static long sectors(RunningArray array, NodeRequest.Grow request) throws IOException {
     long bytes = request.sizeBytes().orElseThrow();
     int step = array.mirror().device().blockSizes().preferred();
     long sectors =
@@ -185,30 +191,30 @@ final class DiskCommands {
     return sectors;
   }
 
-  NodeArray changeBitmap(NodeRequest.ChangeBitmap request)
+  RunningArray changeBitmap(NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
     return withArray(request.array(), array -> atStop.change(array, request));
   }
 
-  NodeArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
+  RunningArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
     return withArray(request.array(), array -> atStop.change(array, request));
   }
 
-  NodeArray changeSectorSize(NodeRequest.ChangeSectorSize request)
+  RunningArray changeSectorSize(NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
     return withArray(request.array(), array -> atStop.change(array, request));
   }
 
-  NodeArray changeChecksums(NodeRequest.ChangeChecksums request)
+  RunningArray changeChecksums(NodeRequest.ChangeChecksums request)
       throws IOException, InterruptedException {
-    NodeArray array = changeable(request.array());
+    RunningArray array = changeable(request.array());
     return change(array, () -> checksums.change(array, request));
   }
 
   /** Specifies the location of a disk that another node is adding. */
-  NodeArray confirm(NodeRequest.Confirm request) throws IOException {
-    NodeArray array = changeable(request.array());
+  RunningArray confirm(NodeRequest.Confirm request) throws IOException {
+    RunningArray array = changeable(request.array());
     if (request.disk().isPresent()) {
       announcements.confirm(array.name(), request.disk().get());
     } else {
@@ -219,14 +225,14 @@ final class DiskCommands {
 
   /** Describes what a change would do. */
   String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
-    var run = new DryRuns(arrays);
+    var run = new DryRunDescriber(arrays);
     return switch (change) {
       case NodeRequest.Add r ->
           withArray(
               r.array(),
               array ->
                   array.has(r.disk())
-                      ? DryRuns.entry(array, r.disk(), checkInPlace(array, r))
+                      ? DryRunDescriber.entry(array, r.disk(), checkInPlace(array, r))
                       : run.add(array, r));
       case NodeRequest.ReAdd r -> withArray(r.array(), array -> run.reAdd(array, r));
       case NodeRequest.Remove r -> withArray(r.array(), array -> run.remove(array, r));
@@ -245,12 +251,12 @@ final class DiskCommands {
   }
 
   private interface Work<T> {
-    T on(NodeArray array) throws IOException, InterruptedException;
+    T on(RunningArray array) throws IOException, InterruptedException;
   }
 
   /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
   private <T> T withArray(String name, Work<T> work) throws IOException, InterruptedException {
-    NodeArray array = changeable(name);
+    RunningArray array = changeable(name);
     try {
       return work.on(array);
     } catch (ArrayException e) {
@@ -258,8 +264,8 @@ final class DiskCommands {
     }
   }
 
-  private NodeArray changeable(String name) throws ArrayException {
-    NodeArray array = arrays.find(name);
+  private RunningArray changeable(String name) throws ArrayException {
+    RunningArray array = arrays.find(name);
     if (array.mirror().isReadOnly()) {
       throw ArrayException.failed(
           name + " was assembled read-only; stop it and assemble it without --readonly");
@@ -268,9 +274,11 @@ final class DiskCommands {
   }
 
   /**
-   * Checks a new disk that has the same address as a faulty member. The check runs before the faulty member is removed to make room for the new disk.
+   * Checks a new disk that has the same address as a faulty member. The check runs before the
+   * faulty member is removed to make room for the new disk.
    */
-  private DryRun.Entry checkInPlace(NodeArray array, NodeRequest.Add request) throws IOException {
+  private DryRun.Entry checkInPlace(RunningArray array, NodeRequest.Add request)
+      throws IOException {
     if (array.usedDisks().contains(request.disk())) {
       throw ArrayException.failed(
           "%s is in %s already; to replace it with a new disk at the same address, fail it first"
@@ -284,13 +292,13 @@ final class DiskCommands {
   }
 
   /** Applies a change once all earlier changes have completed. */
-  private NodeArray change(NodeArray array, NodeArray.Change change)
+  private RunningArray change(RunningArray array, RunningArray.Change change)
       throws IOException, InterruptedException {
     array.change(() -> apply(array, change));
     return array;
   }
 
-  private void apply(NodeArray array, NodeArray.Change change)
+  private void apply(RunningArray array, RunningArray.Change change)
       throws IOException, InterruptedException {
     try {
       change.apply();
@@ -315,10 +323,16 @@ final class DiskCommands {
   }
 
   /**
-   * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long time. Other commands therefore continue in the meantime, and the array itself refuses conflicting changes.
+   * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long
+   * time. Other commands therefore continue in the meantime, and the array itself refuses
+   * conflicting changes.
    */
-  private NodeArray addDisk(
-      NodeArray array, String disk, boolean force, DiskConsumer alone, SharedDiskConsumer together)
+  private RunningArray addDisk(
+      RunningArray array,
+      String disk,
+      boolean force,
+      DiskConsumer alone,
+      SharedDiskConsumer together)
       throws IOException, InterruptedException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.isEmpty()) {
@@ -340,13 +354,13 @@ final class DiskCommands {
   /**
    * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
    */
-  private void addDisk(NodeArray array, String disk, boolean force, DiskConsumer taker)
+  private void addDisk(RunningArray array, String disk, boolean force, DiskConsumer taker)
       throws IOException {
     BlockDevice device = arrays.openFor(array, disk, force);
     try {
       taker.take(device);
     } catch (IOException | RuntimeException | Error e) {
-      OpenDisks.closeAfter(device, e);
+      OpenDiskSet.closeAfter(device, e);
       throw e;
     }
   }
@@ -356,7 +370,7 @@ final class DiskCommands {
    * connected, up to a limit.
    */
   private SearchTime searchTimeout(
-      NodeArray array, BlockDevice disk, ControlServer.Listener listener) {
+      RunningArray array, BlockDevice disk, ControlServer.Listener listener) {
     SearchTime limited = SearchTime.limited(env);
     return unseen -> {
       listener.heartbeat();

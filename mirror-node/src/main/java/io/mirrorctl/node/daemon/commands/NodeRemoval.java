@@ -1,18 +1,16 @@
 package io.mirrorctl.node.daemon.commands;
 
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.NodeTargets;
+import io.mirrorctl.node.targets.NodeTargetManager;
 import java.io.IOException;
 import java.util.Optional;
 
 /** Removes a node from the cluster and from the iSCSI heads with one command. */
-record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
+record NodeRemoval(ClusterMembership membership, NodeTargetManager targets) {
 
-  /**
-   * Ejects a node. A node that is already down is also removed from the list of iSCSI heads.
-   */
+  /** Ejects a node. A node that is already down is also removed from the list of iSCSI heads. */
   String eject(NodeRequest.Eject request) throws IOException {
     Optional<String> down = downNode(request.node());
     String ejected = membership.operations().eject(request.node(), request.fenced());
@@ -28,7 +26,8 @@ record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
   }
 
   /**
-   * Forgets a head. The command also succeeds if {@link #eject} has already forgotten the head, because scripts run both commands.
+   * Forgets a head. The command also succeeds if {@link #eject} has already forgotten the head,
+   * because scripts run both commands.
    */
   String forget(String head) throws IOException {
     return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()
@@ -41,7 +40,7 @@ record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
         .filter(node ->
             node.name().equals(nameOrNumber)
                 || Integer.toString(node.number()).equals(nameOrNumber))
-        .map(AwayNode::name)
+        .map(OfflineNode::name)
         .findFirst();
   }
 }

@@ -18,21 +18,21 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.FrontEnd;
-import io.mirrorctl.node.daemon.arrays.MemberRisks;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
-import io.mirrorctl.node.daemon.inventory.NodeDirectory;
+import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.why.WaitInspector;
 import java.io.IOException;
 import java.util.Comparator;
@@ -49,21 +49,21 @@ import java.util.stream.Stream;
  * <p>Threading: any thread. Long-running requests hold no lock that other requests need.
  */
 public final class NodeService {
-  private final SlotNames slots;
-  private final NodeArrays arrays;
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
-  private final NodeIscsi iscsi;
+  private final IscsiFrontEnd iscsi;
   private final WaitInspector insight;
   private final NodeHealth health;
   private final Supplier<List<Endpoint>> nbd;
   private final DiskCommands disks;
   private final WaitCommands waits;
   private final DamageCommands damage;
-  private final StopCheck stopCheck;
-  private final Monitoring monitoring;
+  private final OkToStopCheck stopCheck;
+  private final MonitorEventStreamer monitoring;
   private final RunningConfig config;
   private final RememberedArrays remembered;
-  private final NodeDirectory directory;
+  private final NodeAddressRegistry directory;
 
   /**
    * Creates the service.
@@ -72,15 +72,15 @@ public final class NodeService {
    */
   public NodeService(
       NodeConfig config,
-      SlotNames slots,
-      NodeArrays arrays,
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
-      NodeIscsi iscsi,
+      IscsiFrontEnd iscsi,
       WaitInspector insight,
       NodeHealth health,
-      AnnouncedDisks announcements,
+      AnnouncedDiskLocator announcements,
       RememberedArrays remembered,
-      NodeDirectory directory,
+      NodeAddressRegistry directory,
       Supplier<List<Endpoint>> nbd,
       EventFeed events,
       Env env) {
@@ -94,9 +94,9 @@ public final class NodeService {
     this.remembered = remembered;
     this.directory = directory;
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
-    this.stopCheck = new StopCheck(arrays, slots, env);
+    this.stopCheck = new OkToStopCheck(arrays, slots, env);
     this.waits = new WaitCommands(arrays, slots, events, env);
-    this.monitoring = new Monitoring(arrays, health, events);
+    this.monitoring = new MonitorEventStreamer(arrays, health, events);
     this.damage = new DamageCommands(config, arrays, waits);
     this.config = new RunningConfig(config, arrays, scans, iscsi, nbd);
   }
@@ -115,8 +115,8 @@ public final class NodeService {
       throws IOException, InterruptedException {
     return switch (request) {
       case NodeRequest.Assemble r -> {
-        NodeArray array = arrays.assemble(r, Optional.empty());
-        arrays.frontEnds().forEach(FrontEnd::arraysChanged);
+        RunningArray array = arrays.assemble(r, Optional.empty());
+        arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
         yield detail(array);
       }
       case NodeRequest.Scan _ -> scans.scan();
@@ -124,7 +124,7 @@ public final class NodeService {
         if (!scans.forget(r.array())) {
           checkUnused(r.array());
           arrays.stop(r.array());
-          arrays.frontEnds().forEach(FrontEnd::arraysChanged);
+          arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
         }
         yield new NodeRequest.Nothing();
       }
@@ -159,12 +159,12 @@ public final class NodeService {
       case NodeRequest.Wait r -> detail(waits.await(r, listener));
       case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
       case NodeRequest.DryRun(NodeRequest.Eject eject) ->
-          new Outcome(DryRuns.eject(membership().members(), membership().away(), eject));
+          new Outcome(DryRunDescriber.eject(membership().members(), membership().away(), eject));
       case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.Problems _ -> health.current();
-      case NodeRequest.Risks _ -> MemberRisks.notices(arrays.all());
+      case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
       case NodeRequest.Config _ -> config.keys();
       case NodeRequest.Members _ -> membership().members();
@@ -208,12 +208,12 @@ public final class NodeService {
     return detail(arrays.find(array));
   }
 
-  private ArrayDetail detail(NodeArray array) {
+  private ArrayDetail detail(RunningArray array) {
     return ArrayReports.detail(array, slots, arrays.configurationGap(array));
   }
 
   /** Returns the details of an array after a change that adds no disk. */
-  private ArrayDetail changed(NodeArray array) {
+  private ArrayDetail changed(RunningArray array) {
     return ArrayReports.detail(array, slots, Optional.empty());
   }
 
@@ -222,7 +222,7 @@ public final class NodeService {
     monitoring.announceStop(slots.self());
   }
 
-  private ArraySummary summary(NodeArray array, Optional<SyncState> sync, Health now) {
+  private ArraySummary summary(RunningArray array, Optional<SyncState> sync, Health now) {
     ArraySummary summary = ArrayReports.summary(array, slots.of(array), sync);
     return health.outage(array, now).map(summary::unavailable).orElse(summary);
   }
@@ -248,8 +248,8 @@ public final class NodeService {
     if (!arrays.runs(name)) {
       return;
     }
-    NodeArray array = arrays.find(name);
-    for (FrontEnd frontEnd : arrays.frontEnds()) {
+    RunningArray array = arrays.find(name);
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.checkUnused(array);
     }
   }
@@ -286,7 +286,7 @@ public final class NodeService {
     ClusterMembership membership = membership();
     membership.prepareToLeave();
     // The arrays are still running at this point, so no client gets I/O errors.
-    arrays.frontEnds().forEach(FrontEnd::handOver);
+    arrays.frontEnds().forEach(ProtocolFrontEnd::handOver);
     try {
       arrays.stopShared();
     } finally {
@@ -306,7 +306,7 @@ public final class NodeService {
   }
 
   private ArrayDetail sync(NodeRequest.Sync request) throws IOException {
-    NodeArray array = arrays.find(request.array());
+    RunningArray array = arrays.find(request.array());
     SyncThread sync = array.sync();
     if (request.min().isPresent() || request.max().isPresent()) {
       SyncSpeed now = sync.speed();

@@ -6,13 +6,13 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskPatterns;
-import io.mirrorctl.node.daemon.disks.Reassembly;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -33,9 +33,9 @@ import java.util.function.Supplier;
  */
 record RunningConfig(
     NodeConfig config,
-    NodeArrays arrays,
+    RunningArrayRegistry arrays,
     ArrayScanner scans,
-    NodeIscsi iscsi,
+    IscsiFrontEnd iscsi,
     Supplier<List<Endpoint>> nbd) {
   private static final String NBD = "nbd";
 
@@ -79,7 +79,7 @@ record RunningConfig(
    */
   private List<WantedArray> wanted(Set<String> places) {
     List<WantedArray> all = new ArrayList<>();
-    for (NodeArray array : arrays.all()) {
+    for (RunningArray array : arrays.all()) {
       // In a configuration file, a UUID identifies only one array.
       if (arrays.find(array.uuid()).count() > 1) {
         List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
@@ -90,7 +90,7 @@ record RunningConfig(
       }
     }
     for (OfflineArray gone : arrays.away()) {
-      Reassembly back = gone.reassembly();
+      ReassemblyParameters back = gone.reassembly();
       addMissingPatterns(back.request().disks(), places);
       all.add(wanted(back.request(), List.of(), Optional.of(back.array())));
     }
@@ -99,7 +99,9 @@ record RunningConfig(
   }
 
   /**
-   * Returns the configuration entry for an array. The {@code run} setting comes from the existing configuration, because one start without a disk does not imply that later starts may also omit disks.
+   * Returns the configuration entry for an array. The {@code run} setting comes from the existing
+   * configuration, because one start without a disk does not imply that later starts may also omit
+   * disks.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

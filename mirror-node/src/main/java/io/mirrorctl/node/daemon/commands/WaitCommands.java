@@ -11,9 +11,9 @@ import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.io.IOException;
@@ -25,25 +25,26 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The handler for requests that wait for a resync, rebuild or check to finish and report its progress.
+ * The handler for requests that wait for a resync, rebuild or check to finish and report its
+ * progress.
  *
  * <p>Threading: any thread.
  */
-record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
+record WaitCommands(RunningArrayRegistry arrays, SlotOwnerLookup slots, EventFeed events, Env env) {
   /** The interval at which the node reports progress to the client and checks for completion. */
   private static final long TICK_MILLIS = 200;
 
   /** Compares all members. The check is cancelled if the request ends early. */
   ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = arrays.find(request.array());
+    RunningArray array = arrays.find(request.array());
     Scrubbing.Correction correction = correction(request);
     return follow(array, array.sync().scrub(correction), correction, listener);
   }
 
   /** Waits for a check or repair, and cancels it if the client disconnects. */
   ScrubResult follow(
-      NodeArray array,
+      RunningArray array,
       CompletableFuture<ScrubReport> result,
       Scrubbing.Correction correction,
       ControlServer.Listener listener)
@@ -67,7 +68,7 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
   }
 
   private ScrubReport awaitReport(
-      NodeArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
+      RunningArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     while (true) {
       try {
@@ -80,7 +81,7 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
     }
   }
 
-  private void tick(NodeArray array, ControlServer.Listener listener) throws IOException {
+  private void tick(RunningArray array, ControlServer.Listener listener) throws IOException {
     var state = slots.sync(array);
     if (state.isPresent()) {
       listener.progress(state.get());
@@ -90,9 +91,9 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
   }
 
   /** Waits until the array has reached the requested state, and returns the array. */
-  NodeArray await(NodeRequest.Wait request, ControlServer.Listener listener)
+  RunningArray await(NodeRequest.Wait request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
-    NodeArray array = arrays.find(request.array());
+    RunningArray array = arrays.find(request.array());
     long end =
         request.timeoutMillis().isPresent()
             ? env.millis() + request.timeoutMillis().getAsLong()
@@ -120,9 +121,11 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
   }
 
   /**
-   * Returns whether the array has reached the requested state and stays in that state. A shared array is checked twice, because a node that takes over from a dead node starts copying only after a short delay.
+   * Returns whether the array has reached the requested state and stays in that state. A shared
+   * array is checked twice, because a node that takes over from a dead node starts copying only
+   * after a short delay.
    */
-  private boolean hasReachedStably(NodeArray array, NodeRequest.Wait.Until until)
+  private boolean hasReachedStably(RunningArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
     if (!hasReached(array, until)) {
       return false;
@@ -134,7 +137,7 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
     return hasReached(array, until);
   }
 
-  private boolean hasReached(NodeArray array, NodeRequest.Wait.Until until) throws IOException {
+  private boolean hasReached(RunningArray array, NodeRequest.Wait.Until until) throws IOException {
     if (arrays.find(array.name()) != array) {
       throw ArrayException.failed(array.name() + " was stopped meanwhile");
     }
@@ -153,7 +156,7 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
     return until == NodeRequest.Wait.Until.IN_SYNC;
   }
 
-  private static boolean isCovered(NodeArray array, ArrayStatus status) throws ArrayException {
+  private static boolean isCovered(RunningArray array, ArrayStatus status) throws ArrayException {
     Checksums checksums = array.mirror().checksums();
     if (!checksums.isEnabled()) {
       throw ArrayException.failed(

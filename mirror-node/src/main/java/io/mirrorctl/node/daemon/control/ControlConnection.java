@@ -22,7 +22,8 @@ import tools.jackson.core.JacksonException;
  */
 final class ControlConnection implements Runnable, ControlServer.Listener {
   /**
-   * The prefix of the error reply to a request that this release does not support. The first release uses the same prefix.
+   * The prefix of the error reply to a request that this release does not support. The first
+   * release uses the same prefix.
    */
   static final String UNKNOWN = "this is no request that a node of this release knows";
 

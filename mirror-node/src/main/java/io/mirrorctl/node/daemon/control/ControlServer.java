@@ -37,7 +37,8 @@ public final class ControlServer implements Closeable {
   }
 
   /**
-   * The receiver of a request's progress reports. If the client has disconnected, the methods throw an exception, which ends the request.
+   * The receiver of a request's progress reports. If the client has disconnected, the methods throw
+   * an exception, which ends the request.
    */
   public interface Listener {
     Listener NO_OP =

@@ -6,7 +6,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.ListeningSocket;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -29,7 +29,9 @@ import java.util.Optional;
 import jdk.net.ExtendedSocketOptions;
 
 /**
- * The Unix domain socket through which commands reach their node. Only root and the user that runs the node may connect. A running node holds a {@link LockFile} on the socket, so that a second node cannot use the same path.
+ * The Unix domain socket through which commands reach their node. Only root and the user that runs
+ * the node may connect. A running node holds a {@link LockFile} on the socket, so that a second
+ * node cannot use the same path.
  */
 public final class ControlSocket implements Closeable {
   private static final int BACKLOG = 64;
@@ -42,12 +44,12 @@ public final class ControlSocket implements Closeable {
 
   private final Path path;
   private final LockFile lock;
-  private final Listener listener;
+  private final ListeningSocket listener;
 
   private ControlSocket(Path path, LockFile lock, ServerSocketChannel channel) {
     this.path = path;
     this.lock = lock;
-    this.listener = Listener.of(channel, new Endpoint.Unix(path));
+    this.listener = ListeningSocket.of(channel, new Endpoint.Unix(path));
   }
 
   /**
@@ -91,7 +93,8 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Returns the default socket path for a command. For root, the path of the systemd service is the fallback, because root's login session has a runtime directory that the service does not use.
+   * Returns the default socket path for a command. For root, the path of the systemd service is the
+   * fallback, because root's login session has a runtime directory that the service does not use.
    */
   static Path defaultClientPath(Path own, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));
@@ -193,12 +196,13 @@ public final class ControlSocket implements Closeable {
   }
 
   /** Accepts clients until {@link #stopListening} is called. */
-  void acceptAll(Env env, Listener.Admission admission) {
+  void acceptAll(Env env, ListeningSocket.Admission admission) {
     listener.acceptAll("control socket", env, admission);
   }
 
   /**
-   * Returns whether the client runs as the owner of the socket or as root. The socket's file mode enforces the same rule, but the mode is set only after the socket has been created.
+   * Returns whether the client runs as the owner of the socket or as root. The socket's file mode
+   * enforces the same rule, but the mode is set only after the socket has been created.
    */
   boolean isAuthorized(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();

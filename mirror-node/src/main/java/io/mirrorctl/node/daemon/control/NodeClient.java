@@ -122,7 +122,8 @@ public final class NodeClient {
   }
 
   /**
-   * Fails early if the socket does not exist. Failing early avoids encoding the request, which takes a third of a command's run time.
+   * Fails early if the socket does not exist. Failing early avoids encoding the request, which
+   * takes a third of a command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);

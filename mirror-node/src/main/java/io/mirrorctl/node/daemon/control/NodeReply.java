@@ -5,7 +5,9 @@ import com.fasterxml.jackson.annotation.JsonTypeName;
 import tools.jackson.databind.JsonNode;
 
 /**
- * A line of JSON that a node sends in reply to a request. The node sends any number of progress lines and then one final response. Empty lines between replies are heartbeats, which show that the node is alive.
+ * A line of JSON that a node sends in reply to a request. The node sends any number of progress
+ * lines and then one final response. Empty lines between replies are heartbeats, which show that
+ * the node is alive.
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "reply")
 sealed interface NodeReply {

@@ -32,7 +32,8 @@ public record DeviceNames(Path dev, Path sys) {
   private static final Pattern UNSUITABLE = Pattern.compile("(sr|fd|zram)\\d+");
 
   /**
-   * Matches names that udev derives from the contents of a disk. A copy of the disk gets the same names.
+   * Matches names that udev derives from the contents of a disk. A copy of the disk gets the same
+   * names.
    */
   private static final Pattern CONTENT_DERIVED =
       Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
@@ -62,14 +63,16 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /**
-   * Returns a disk name that survives a reboot. A kernel-assigned name is replaced with a link in {@code by-id}, and the result is empty if no such link exists.
+   * Returns a disk name that survives a reboot. A kernel-assigned name is replaced with a link in
+   * {@code by-id}, and the result is empty if no such link exists.
    */
   Optional<String> persistent(String disk) {
     return isKernelAssigned(disk) ? link(Path.of(disk)) : Optional.of(disk);
   }
 
   /**
-   * Returns the given names without the kernel-assigned ones. If all names are kernel-assigned, returns the list unchanged.
+   * Returns the given names without the kernel-assigned ones. If all names are kernel-assigned,
+   * returns the list unchanged.
    */
   List<String> persistent(List<String> disks) {
     List<String> lasting = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();
@@ -82,7 +85,8 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /**
-   * Returns whether another block device is stacked on the given disk, as a multipath device is stacked on its paths.
+   * Returns whether another block device is stacked on the given disk, as a multipath device is
+   * stacked on its paths.
    */
   boolean hasHolders(String disk) {
     if (NbdUri.hasNbdScheme(disk) || !Path.of(disk).startsWith(dev)) {

@@ -17,9 +17,11 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * A catalog of the locations in which a node searches for the disks of its arrays, together with the node's records of those disks. The catalog never writes.
+ * A catalog of the locations in which a node searches for the disks of its arrays, together with
+ * the node's records of those disks. The catalog never writes.
  *
  * <p>Threading: any thread. Blocks as {@link DiskSearch} does.
+ *
  * @param devices lists the block devices of the host
  */
 public record DiskCatalog(
@@ -48,33 +50,37 @@ public record DiskCatalog(
   }
 
   /**
-   * Scans the configured disks. If a wanted array is not on the configured disks, also scans the host's block devices.
+   * Scans the configured disks. If a wanted array is not on the configured disks, also scans the
+   * host's block devices.
    */
   public DiskSearch.Result scan(List<UUID> wanted) {
     DiskSearch.Result configured = search.probe();
     List<UUID> unseen = wanted.stream().filter(array -> !configured.has(array)).toList();
-    FoundDisks host = unseen.isEmpty() ? FoundDisks.NONE : members(devices.get());
+    ScannedDiskSet host = unseen.isEmpty() ? ScannedDiskSet.NONE : members(devices.get());
     return configured.with(
         unseen.stream()
             .flatMap(array ->
-                FoundDisks.NONE.provenAmong(host.ofArray(array), last.disksOf(array)).stream())
+                ScannedDiskSet.NONE.provenAmong(host.ofArray(array), last.disksOf(array)).stream())
             .toList());
   }
 
-  private FoundDisks members(List<String> disks) {
-    return FoundDisks.among(search.probe(disks));
+  private ScannedDiskSet members(List<String> disks) {
+    return ScannedDiskSet.among(search.probe(disks));
   }
 
   /**
-   * The probe results on which one disk selection is based. The disks named in the request are read immediately. Each wider set of disks is read at most once, when the selection first needs that set. Reading lazily ensures that an unresponsive disk of another array does not delay an array that is complete.
+   * The probe results on which one disk selection is based. The disks named in the request are read
+   * immediately. Each wider set of disks is read at most once, when the selection first needs that
+   * set. Reading lazily ensures that an unresponsive disk of another array does not delay an array
+   * that is complete.
    */
   final class Survey {
     private final List<String> names;
     private final Set<String> renamed;
     private final ImmutableList<ProbeResult> named;
     private final Supplier<Map<String, ProbeResult>> known = memoize(this::readKnown);
-    private final Supplier<FoundDisks> host = memoize(() -> members(devices.get()));
-    private final Supplier<FoundDisks> beside = memoize(this::readBeside);
+    private final Supplier<ScannedDiskSet> host = memoize(() -> members(devices.get()));
+    private final Supplier<ScannedDiskSet> beside = memoize(this::readBeside);
 
     private Survey(List<String> names, Set<String> renamed) {
       this.names = names;
@@ -88,27 +94,29 @@ public record DiskCatalog(
     }
 
     /** Returns the members on all disks that the node was configured with or has used. */
-    FoundDisks known() {
-      return FoundDisks.among(known.get().values());
+    ScannedDiskSet known() {
+      return ScannedDiskSet.among(known.get().values());
     }
 
     /** Returns the members on all block devices of the host. */
-    FoundDisks host() {
+    ScannedDiskSet host() {
       return host.get();
     }
 
     /** Returns the members on other disks in the same directories as the named disks. */
-    FoundDisks beside() {
+    ScannedDiskSet beside() {
       return beside.get();
     }
 
     /** Returns the members on the disks from which the node is configured to start an array. */
-    FoundDisks at(StartupArrays.Entry entry) {
+    ScannedDiskSet at(StartupArrays.Entry entry) {
       return members(entry.disks());
     }
 
     /**
-     * Returns the reasons why candidate disks of the array cannot be used. The candidates are the disks that the array had when it last ran on this node. If none of those is unusable, the candidates are the disks that the node is configured to scan.
+     * Returns the reasons why candidate disks of the array cannot be used. The candidates are the
+     * disks that the array had when it last ran on this node. If none of those is unusable, the
+     * candidates are the disks that the node is configured to scan.
      */
     List<String> unusable(UUID array) {
       List<String> had = unusable(DeviceNames.HOST.persistent(noted(array)));
@@ -124,9 +132,7 @@ public record DiskCatalog(
           .toList();
     }
 
-    /**
-     * Returns the record of the array that last ran on this node under the given name.
-     */
+    /** Returns the record of the array that last ran on this node under the given name. */
     Optional<LastKnownDisks.Last> last(String name) {
       return last.of(name);
     }
@@ -159,7 +165,7 @@ public record DiskCatalog(
       return seen;
     }
 
-    private FoundDisks readBeside() {
+    private ScannedDiskSet readBeside() {
       return members(
           DiskPatterns.distinct(
               names.stream().flatMap(disk -> DiskPatterns.siblings(disk).stream()).toList()));

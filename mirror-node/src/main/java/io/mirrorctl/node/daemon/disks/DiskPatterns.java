@@ -66,7 +66,9 @@ public final class DiskPatterns {
   }
 
   /**
-   * Returns the regular files and block devices that match the patterns, and the NBD URLs among the patterns. A disk with several paths is listed once, under its first path in order of pattern and then of name.
+   * Returns the regular files and block devices that match the patterns, and the NBD URLs among the
+   * patterns. A disk with several paths is listed once, under its first path in order of pattern
+   * and then of name.
    */
   public static List<String> expand(List<String> patterns) {
     Map<Object, String> disks = new LinkedHashMap<>();
@@ -104,7 +106,8 @@ public final class DiskPatterns {
   }
 
   /**
-   * Returns the other disks in the directory of the given disk, sorted by name. The list is limited in length so that the disks can be probed quickly.
+   * Returns the other disks in the directory of the given disk, sorted by name. The list is limited
+   * in length so that the disks can be probed quickly.
    */
   static List<String> siblings(String disk) {
     if (NbdUri.hasNbdScheme(disk)) {
@@ -122,7 +125,8 @@ public final class DiskPatterns {
   }
 
   /**
-   * Removes each name that refers to the same disk as an earlier name, and returns the remaining names.
+   * Removes each name that refers to the same disk as an earlier name, and returns the remaining
+   * names.
    */
   static List<String> distinct(List<String> disks) {
     Map<Object, String> found = new LinkedHashMap<>();

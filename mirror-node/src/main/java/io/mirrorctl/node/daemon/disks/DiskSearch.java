@@ -15,7 +15,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -32,9 +32,12 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * A scanner that finds array members among the node's configured disks by reading their superblocks. The scanner never writes, does not disturb other users of a disk, and opens only regular files and block devices.
+ * A scanner that finds array members among the node's configured disks by reading their
+ * superblocks. The scanner never writes, does not disturb other users of a disk, and opens only
+ * regular files and block devices.
  *
- * <p>Threading: any thread. A scan blocks until the slowest disk responds, which takes about 10 s for an unresponsive NBD server and at most 30 s.
+ * <p>Threading: any thread. A scan blocks until the slowest disk responds, which takes about 10 s
+ * for an unresponsive NBD server and at most 30 s.
  */
 public final class DiskSearch {
   private static final System.Logger LOG = System.getLogger(DiskSearch.class.getName());
@@ -45,13 +48,14 @@ public final class DiskSearch {
   private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
 
   private final ImmutableList<String> patterns;
-  private final OpenDisks.Opener opener;
+  private final OpenDiskSet.Opener opener;
   private final Duration longest;
   private final Env env;
   private volatile List<String> remembered = List.of();
 
   /**
-   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk responds.
+   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk
+   * responds.
    */
   private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
 
@@ -62,7 +66,7 @@ public final class DiskSearch {
    *     [...]}, as {@link #checkPattern} returns them
    * @param disks opens the disks
    */
-  public DiskSearch(List<String> patterns, Disks disks, Env env) {
+  public DiskSearch(List<String> patterns, DiskOpener disks, Env env) {
     this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), PROBE_TIMEOUT, env);
   }
 
@@ -72,7 +76,7 @@ public final class DiskSearch {
    * @param opener opens the disks for reading
    * @param longest the timeout for probing one disk
    */
-  DiskSearch(List<String> patterns, OpenDisks.Opener opener, Duration longest, Env env) {
+  DiskSearch(List<String> patterns, OpenDiskSet.Opener opener, Duration longest, Env env) {
     this.patterns = patterns.stream().map(DiskPatterns::check).collect(toImmutableList());
     this.opener = opener;
     this.longest = longest;
@@ -93,7 +97,7 @@ public final class DiskSearch {
       Superblock superblock,
       BitmapKind kind,
       String cluster,
-      ImmutableList<Trace> traces) {
+      ImmutableList<WriteTraceCounter> traces) {
     UUID array() {
       return superblock.setUuid();
     }
@@ -165,7 +169,8 @@ public final class DiskSearch {
     }
 
     /**
-     * Returns a message that names the disk and explains why the disk is not a member of the requested array.
+     * Returns a message that names the disk and explains why the disk is not a member of the
+     * requested array.
      */
     String whyNot();
 
@@ -192,7 +197,8 @@ public final class DiskSearch {
     record NonMember(String whyNot) implements ProbeResult {}
 
     /**
-     * A disk that cannot be opened or read, or a former member that may have been reused for other data.
+     * A disk that cannot be opened or read, or a former member that may have been reused for other
+     * data.
      */
     record Excluded(String whyNot) implements ProbeResult {}
   }
@@ -207,7 +213,9 @@ public final class DiskSearch {
   }
 
   /**
-   * Returns the path or URL of the disk with the given device UUID. Returns empty if no disk or more than one disk has that UUID. If several disks match, the node logs their names instead of guessing which copy is intended.
+   * Returns the path or URL of the disk with the given device UUID. Returns empty if no disk or
+   * more than one disk has that UUID. If several disks match, the node logs their names instead of
+   * guessing which copy is intended.
    */
   public Optional<String> find(UUID device) {
     List<String> found =
@@ -233,7 +241,7 @@ public final class DiskSearch {
     List<ProbeResult> sights = probe(names);
     return new Result(
         names.size(),
-        FoundDisks.among(sights).list(),
+        ScannedDiskSet.among(sights).list(),
         sights.stream()
             .filter(ProbeResult.Excluded.class::isInstance)
             .map(ProbeResult::whyNot)
@@ -270,15 +278,16 @@ public final class DiskSearch {
   }
 
   /**
-   * Probes disks that were explicitly named as members. The caller decides whether to use a disk that has other content.
+   * Probes disks that were explicitly named as members. The caller decides whether to use a disk
+   * that has other content.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
     return probe(names, false);
   }
 
   /** Opens disks for reading. */
-  OpenDisks open(List<String> names) throws IOException {
-    return OpenDisks.open(names, opener);
+  OpenDiskSet open(List<String> names) throws IOException {
+    return OpenDiskSet.open(names, opener);
   }
 
   /**
@@ -356,13 +365,14 @@ public final class DiskSearch {
    * Reads the traces of all slots. An unreadable trace counts as absent, because an array does not
    * need traces to start.
    */
-  private static ImmutableList<Trace> traces(BlockDevice device, MemberMetadata metadata) {
-    var traces = ImmutableList.<Trace>builder();
+  private static ImmutableList<WriteTraceCounter> traces(
+      BlockDevice device, MemberMetadata metadata) {
+    var traces = ImmutableList.<WriteTraceCounter>builder();
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       try {
         traces.add(metadata.readTrace(device, slot));
       } catch (IOException e) {
-        traces.add(Trace.NONE);
+        traces.add(WriteTraceCounter.NONE);
       }
     }
     return traces.build();

@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -19,9 +19,14 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * The selection of the disks from which an array is started. This class also makes all checks that can refuse a start from those disks. Disk names only indicate where to search, because names can change from boot to boot, and the configuration may not list replacement disks. The superblocks and the node's own records determine the result. The selection opens and changes nothing, and gets all its information from one {@link DiskCatalog.Survey}.
+ * The selection of the disks from which an array is started. This class also makes all checks that
+ * can refuse a start from those disks. Disk names only indicate where to search, because names can
+ * change from boot to boot, and the configuration may not list replacement disks. The superblocks
+ * and the node's own records determine the result. The selection opens and changes nothing, and
+ * gets all its information from one {@link DiskCatalog.Survey}.
  *
- * <p>The later assembly determines the role and state of each selected disk. The assembly reads the disks again when no other node can change them.
+ * <p>The later assembly determines the role and state of each selected disk. The assembly reads the
+ * disks again when no other node can change them.
  */
 public final class DiskSelection {
   /** The prefix of a notice about a disk that is excluded when the array starts. */
@@ -32,21 +37,21 @@ public final class DiskSelection {
   private final DiskCatalog.Survey look;
 
   /** The members of any array that were found on the disks of the request. */
-  private final FoundDisks named;
+  private final ScannedDiskSet named;
 
   private final List<String> notices = new ArrayList<>();
 
   /** The named disks that do not belong to the array or cannot be read. */
   private final List<ProbeResult> others = new ArrayList<>();
 
-  private FoundDisks members = FoundDisks.NONE;
+  private ScannedDiskSet members = ScannedDiskSet.NONE;
   private List<String> disks;
 
   private DiskSelection(NodeRequest.Assemble request, DiskCatalog.Survey look) {
     this.request = request;
     this.name = request.array();
     this.look = look;
-    this.named = FoundDisks.among(look.named());
+    this.named = ScannedDiskSet.among(look.named());
     this.disks = request.disks();
   }
 
@@ -66,7 +71,7 @@ public final class DiskSelection {
     if (array.isPresent()) {
       decision.findMembers(array.get(), wanted.isPresent());
     } else if (decision.named.isEmpty()) {
-      decision.refuseMissing(look.named(), FoundDisks.NONE, false);
+      decision.refuseMissing(look.named(), ScannedDiskSet.NONE, false);
     }
     return decision;
   }
@@ -88,7 +93,8 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns whether the request only inspects the array. An inspection starts the array read-only and from the named disks alone, however old their data is.
+   * Returns whether the request only inspects the array. An inspection starts the array read-only
+   * and from the named disks alone, however old their data is.
    */
   public static boolean isInspection(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();
@@ -97,7 +103,11 @@ public final class DiskSelection {
   // Step 1: identify the array.
 
   /**
-   * Identifies the requested array. The first choice is the array whose superblocks have the requested name, or that had the name when it last ran on this node. An array may be assembled under any name, so the fallback is the array on the named disks. The fallback is not used if there is evidence that disk names have been swapped. Returns empty if the disks contain no array, or several arrays that all have other names.
+   * Identifies the requested array. The first choice is the array whose superblocks have the
+   * requested name, or that had the name when it last ran on this node. An array may be assembled
+   * under any name, so the fallback is the array on the named disks. The fallback is not used if
+   * there is evidence that disk names have been swapped. Returns empty if the disks contain no
+   * array, or several arrays that all have other names.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysNamed(name);
@@ -122,7 +132,9 @@ public final class DiskSelection {
       claim = nameConflict(only);
       if (claim.isEmpty()) {
         refuseIfRequestedNameExists(only);
-        notices.add("its superblocks call it %s; here it is %s".formatted(only.arrayName(), name));
+        notices.add(
+            "its superblocks record the name %s, but it is assembled as %s"
+                .formatted(only.arrayName(), name));
         return Optional.of(only.array());
       }
     }
@@ -137,7 +149,9 @@ public final class DiskSelection {
   }
 
   /**
-   * Detects that the requested array has moved to other disk names. Returns the array that last ran on this node under the requested name and with the requested disk names, if that array is now on other disks.
+   * Detects that the requested array has moved to other disk names. Returns the array that last ran
+   * on this node under the requested name and with the requested disk names, if that array is now
+   * on other disks.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastKnownDisks.Last> last =
@@ -162,9 +176,10 @@ public final class DiskSelection {
         || isStillIntended(array)) {
       return Optional.of(array);
     }
-    FoundDisks strays = look.beside().filter(hasMoved);
+    ScannedDiskSet strays = look.beside().filter(hasMoved);
     if (!strays.isEmpty() && !named.isEmpty()) {
-      throw otherArray("the array that was named %s on this node is now on %s".formatted(name, strays.text()));
+      throw otherArray(
+          "the array that was named %s on this node is now on %s".formatted(name, strays.text()));
     }
     return Optional.empty();
   }
@@ -174,25 +189,26 @@ public final class DiskSelection {
    * with its name.
    */
   private boolean isStillIntended(UUID array) {
-    FoundDisks there = visibleMembers(array);
+    ScannedDiskSet there = visibleMembers(array);
     return !named.arrays().contains(array)
         && (there.isComplete() || (!there.isEmpty() && named.arraysNamed(name).isEmpty()));
   }
 
-  private FoundDisks visibleMembers(UUID array) {
-    return FoundDisks.merged(array, look.known(), look.host());
+  private ScannedDiskSet visibleMembers(UUID array) {
+    return ScannedDiskSet.merged(array, look.known(), look.host());
   }
 
   private UUID noteMoved(UUID array) {
     notices.add(
-        "the names of disks have changed places: %s%s is on %s"
+        "the disk names have been swapped: %s%s is on %s"
             .formatted(
                 named.isEmpty() ? "" : owners() + ", and ", name, visibleMembers(array).text()));
     return array;
   }
 
   /**
-   * Returns the reason why the array on the given disk must not run under the requested name on this node, or empty if the name is acceptable.
+   * Returns the reason why the array on the given disk must not run under the requested name on
+   * this node, or empty if the name is acceptable.
    */
   private Optional<String> nameConflict(FoundMember only) {
     boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
@@ -211,7 +227,7 @@ public final class DiskSelection {
       }
       if (entry.name().equals(only.arrayName()) && !hasAnother(entry, only.array())) {
         return Optional.of(
-            "that array is also configured on this node, from %s: the names of disks have changed places"
+            "that array is also configured on this node, from %s: the disk names have been swapped"
                 .formatted(String.join(" and ", entry.disks())));
       }
     }
@@ -221,7 +237,8 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns whether the startup entry refers to a different array that has the same name as the given array.
+   * Returns whether the startup entry refers to a different array that has the same name as the
+   * given array.
    */
   private boolean hasAnother(StartupArrays.Entry entry, UUID array) {
     List<UUID> own =
@@ -230,7 +247,10 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses to start an array under a different name while an array with the requested name is visible, because disk names may have been swapped. The start is allowed if the node knows the requested name and has never run the found array under that array's own name. In that case, the operator has substituted the array deliberately.
+   * Refuses to start an array under a different name while an array with the requested name is
+   * visible, because disk names may have been swapped. The start is allowed if the node knows the
+   * requested name and has never run the found array under that array's own name. In that case, the
+   * operator has substituted the array deliberately.
    */
   private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
@@ -267,7 +287,7 @@ public final class DiskSelection {
         .collect(joining(", "));
   }
 
-  private static String belong(FoundDisks disks) {
+  private static String belong(ScannedDiskSet disks) {
     return disks.text() + (disks.list().size() == 1 ? " belongs" : " belong");
   }
 
@@ -299,8 +319,8 @@ public final class DiskSelection {
     // If the named disks are up to date, a request that names one of two disks means only that
     // disk.
     boolean joins = isWanted || members.isEmpty() || (isOutdated && !isInspection(request));
-    FoundDisks joined =
-        joins && !members.isComplete() ? unnamedMembers(array, isWanted) : FoundDisks.NONE;
+    ScannedDiskSet joined =
+        joins && !members.isComplete() ? unnamedMembers(array, isWanted) : ScannedDiskSet.NONE;
     join(joined);
     if (members.isEmpty()) {
       refuseMissing(look.named(), named, false);
@@ -328,19 +348,22 @@ public final class DiskSelection {
   }
 
   /**
-   * Excludes disks that are copies of members. If nothing shows which duplicate is the real member, all duplicates stay selected, and the assembly then refuses them. A disk with an older state of a member would be overwritten, so such a disk is used only if the operator names it explicitly.
+   * Excludes disks that are copies of members. If nothing shows which duplicate is the real member,
+   * all duplicates stay selected, and the assembly then refuses them. A disk with an older state of
+   * a member would be overwritten, so such a disk is used only if the operator names it explicitly.
    */
   private void excludeCopies(List<String> noted) {
-    FoundDisks all = members;
+    ScannedDiskSet all = members;
     for (FoundMember found : all.list()) {
-      FoundDisks originals = all.twinsOf(found).originals(noted);
+      ScannedDiskSet originals = all.twinsOf(found).originals(noted);
       if (!originals.list().contains(found)) {
         members = members.filter(one -> !one.equals(found));
-        notices.add("%s is a copy of %s, and is not used".formatted(found.disk(), originals.text()));
+        notices.add(
+            "%s is a copy of %s, and is not used".formatted(found.disk(), originals.text()));
       }
     }
-    FoundDisks older = members.olderStates(noted);
-    String typed = members.names().stream().map(ShellWord::of).collect(joining(" "));
+    ScannedDiskSet older = members.olderStates(noted);
+    String typed = members.names().stream().map(ShellQuoter::of).collect(joining(" "));
     for (String disk : older.names()) {
       others.add(
           new ProbeResult.Excluded(
@@ -357,16 +380,16 @@ public final class DiskSelection {
    * disk with a kernel-assigned name may be a different disk since the last boot, so its membership
    * has to be proven. If the node knows the array, any disk of the host is a candidate.
    */
-  private FoundDisks unnamedMembers(UUID array, boolean isWanted) {
-    FoundDisks known = look.known().ofArray(array);
-    FoundDisks byKernel = known.filter(FoundMember::hasKernelAssignedName);
-    FoundDisks all = members;
+  private ScannedDiskSet unnamedMembers(UUID array, boolean isWanted) {
+    ScannedDiskSet known = look.known().ofArray(array);
+    ScannedDiskSet byKernel = known.filter(FoundMember::hasKernelAssignedName);
+    ScannedDiskSet all = members;
     while (!all.isComplete()) {
-      FoundDisks more = all.missedAmong(known.minus(byKernel)).minus(all);
+      ScannedDiskSet more = all.missedAmong(known.minus(byKernel)).minus(all);
       if (more.isEmpty()) {
         List<String> noted = look.noted(array);
-        FoundDisks host = isWanted || !noted.isEmpty() ? look.host() : FoundDisks.NONE;
-        return all.plus(all.provenAmong(FoundDisks.merged(array, byKernel, host), noted))
+        ScannedDiskSet host = isWanted || !noted.isEmpty() ? look.host() : ScannedDiskSet.NONE;
+        return all.plus(all.provenAmong(ScannedDiskSet.merged(array, byKernel, host), noted))
             .minus(members);
       }
       all = all.plus(more);
@@ -374,13 +397,14 @@ public final class DiskSelection {
     return all.minus(members);
   }
 
-  private void join(FoundDisks joined) {
+  private void join(ScannedDiskSet joined) {
     for (String disk : joined.names()) {
       int place = request.disks().indexOf(disk);
       if (place >= 0) { // The disk has come online since it was probed.
         others.remove(look.named().get(place));
       } else if (!members
-          .isEmpty()) { // If no members were named, an earlier notice has already listed all disks of the array.
+          .isEmpty()) { // If no members were named, an earlier notice has already listed all disks
+                        // of the array.
         notices.add("%s is also a member, according to its superblock".formatted(disk));
       }
     }
@@ -390,7 +414,10 @@ public final class DiskSelection {
   // Step 3: check whether the array may start from these disks.
 
   /**
-   * Refuses to start the array if all selected disks had been marked as failed on this node. The superblocks of those disks do not show the failure, because nothing is written to a failed disk. If other nodes have continued with such a disk alone, the disk's superblock records that change and lists no other disk as missing.
+   * Refuses to start the array if all selected disks had been marked as failed on this node. The
+   * superblocks of those disks do not show the failure, because nothing is written to a failed
+   * disk. If other nodes have continued with such a disk alone, the disk's superblock records that
+   * change and lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
@@ -408,11 +435,12 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses to start the array if all selected disks are stale. A disk is stale if another visible disk shows that the array continued without it.
+   * Refuses to start the array if all selected disks are stale. A disk is stale if another visible
+   * disk shows that the array continued without it.
    */
   private void refuseStaleMembers(UUID array) throws ArrayException {
-    FoundDisks all = FoundDisks.merged(array, look.known(), look.host(), look.beside());
-    FoundDisks current = all.filter(all::hasRole);
+    ScannedDiskSet all = ScannedDiskSet.merged(array, look.known(), look.host(), look.beside());
+    ScannedDiskSet current = all.filter(all::hasRole);
     if (!current.isEmpty() && members.stream().noneMatch(all::wants)) {
       throw ArrayException.refused(
           "the array kept running without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
@@ -421,18 +449,20 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses the start if a named disk cannot be a member. The advice in the error never points to a disk that was replaced. Members that are merely missing are left to the assembly.
+   * Refuses the start if a named disk cannot be a member. The advice in the error never points to a
+   * disk that was replaced. Members that are merely missing are left to the assembly.
+   *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
-  private void refuseMissing(List<ProbeResult> unfit, FoundDisks atHand, boolean isOutdated)
+  private void refuseMissing(List<ProbeResult> unfit, ScannedDiskSet atHand, boolean isOutdated)
       throws ArrayException {
     String whyNot = unfit.stream().map(ProbeResult::whyNot).collect(joining("; "));
-    FoundDisks strays =
+    ScannedDiskSet strays =
         !atHand.isEmpty() && (isOutdated || atHand.missesAddedDisks())
             ? atHand.missedAmong(look.beside().ofArray(atHand.first().array()))
-            : FoundDisks.NONE;
+            : ScannedDiskSet.NONE;
     if (!strays.isEmpty()) {
-      FoundDisks all = atHand.plus(strays);
+      ScannedDiskSet all = atHand.plus(strays);
       throw ArrayException.failed(
           "%s to the array according to the superblocks, though not named%s; start %s"
               .formatted(
@@ -445,16 +475,17 @@ public final class DiskSelection {
     }
   }
 
-  private String howToStart(FoundDisks from) {
+  private String howToStart(ScannedDiskSet from) {
     return look.startup()
             .of(name)
             .filter(entry -> entry.typed() && entry.disks().equals(request.disks()))
             .isPresent()
         ? "the node with " + StartupArrays.option(name, from.names())
-        : "the array with all its disks: mirrorctl assemble %s %s".formatted(name, from.asCommandArguments());
+        : "the array with all its disks: mirrorctl assemble %s %s"
+            .formatted(name, from.asCommandArguments());
   }
 
-  private String advice(FoundDisks atHand) {
+  private String advice(ScannedDiskSet atHand) {
     if (atHand.isEmpty()) {
       return "check that these are the intended disks, and that the node may read them";
     }
@@ -481,7 +512,9 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses the start if a selected disk cannot be opened and is newer than the other disks. The process that holds the disk may have started the array from that disk.
+   * Refuses the start if a selected disk cannot be opened and is newer than the other disks. The
+   * process that holds the disk may have started the array from that disk.
+   *
    * @param own the disk's superblock, read after the other disks were opened
    */
   public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)

@@ -21,15 +21,21 @@ import org.jspecify.annotations.Nullable;
 import tools.jackson.core.JacksonException;
 
 /**
- * A file-backed record of the disks that the node's arrays had when they were last in use. The node uses the record to find disks that have replaced others since the configuration was written, and to detect swapped device names. The record is always verified against the superblocks, so the file may be outdated, belong to another node, or be missing. The file also records which host last attached each array.
+ * A file-backed record of the disks that the node's arrays had when they were last in use. The node
+ * uses the record to find disks that have replaced others since the configuration was written, and
+ * to detect swapped device names. The record is always verified against the superblocks, so the
+ * file may be outdated, belong to another node, or be missing. The file also records which host
+ * last attached each array.
  *
- * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise harmless, because the record is only a hint.
+ * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise
+ * harmless, because the record is only a hint.
  */
 public final class LastKnownDisks {
   private static final System.Logger LOG = System.getLogger(LastKnownDisks.class.getName());
 
   /**
-   * The maximum number of arrays in the record. When the limit is exceeded, only the most recently used arrays are kept.
+   * The maximum number of arrays in the record. When the limit is exceeded, only the most recently
+   * used arrays are kept.
    */
   private static final int MAX_ARRAYS = 256;
 
@@ -70,6 +76,7 @@ public final class LastKnownDisks {
 
   /**
    * Loads the record from the file.
+   *
    * @param file the file; if empty, the record is kept only in memory
    */
   public LastKnownDisks(Optional<Path> file) {
@@ -101,8 +108,7 @@ public final class LastKnownDisks {
     } catch (IOException | JacksonException | IllegalArgumentException | NullPointerException e) {
       LOG.log(
           Level.WARNING,
-          "{0}, which records the disks that the arrays had, cannot be read and will be"
-              + " replaced: {1}",
+          "the record of last known disks in {0} cannot be read and will be replaced: {1}",
           from,
           e.getMessage());
     }
@@ -128,7 +134,8 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Records the current disks of an array. If the disks have changed, this method blocks while it writes the file.
+   * Records the current disks of an array. If the disks have changed, this method blocks while it
+   * writes the file.
    */
   public synchronized void keep(String name, Last now) {
     if (now.equals(arrays.get(name))) {
@@ -148,7 +155,8 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Replaces an array's attachment claim in memory, when the old claim is no longer valid. The caller must {@linkplain #save save} the change.
+   * Replaces an array's attachment claim in memory, when the old claim is no longer valid. The
+   * caller must {@linkplain #save save} the change.
    */
   public void replace(UUID array, AttachLock.Claim now) {
     claims.put(array, now);
@@ -193,7 +201,7 @@ public final class LastKnownDisks {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "the list of the disks of the arrays cannot be saved in {0}: {1}; make its"
+          "the record of last known disks cannot be saved in {0}: {1}; make its"
               + " directory writable, or name another with XDG_STATE_HOME",
           to,
           e.getMessage());

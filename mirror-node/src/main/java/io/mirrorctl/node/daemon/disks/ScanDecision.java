@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdUuid;
@@ -21,7 +21,9 @@ import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
- * The action that a scan should take for an array, based on the disks that the scan found. Making the decision has no side effects: no disk is read and no array is started.
+ * The action that a scan should take for an array, based on the disks that the scan found. Making
+ * the decision has no side effects: no disk is read and no array is started.
+ *
  * @param name the name of the array on this node
  * @param uuid the array's UUID, if it was found or is configured
  */
@@ -29,9 +31,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   /** The action to take. */
   public sealed interface Verdict {
-    /**
-     * The array should be assembled, although the assembly may still be refused.
-     */
+    /** The array should be assembled, although the assembly may still be refused. */
     record Start(NodeRequest.Assemble request) implements Verdict {}
 
     /** The node already has the array in use. */
@@ -46,8 +46,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   /**
    * The node that scans for arrays.
+   *
    * @param cluster the cluster to which the node belongs
-   * @param host the host name; arrays that were created on this host have it as the prefix of the name in their superblocks
+   * @param host the host name; arrays that were created on this host have it as the prefix of the
+   *     name in their superblocks
    */
   public record ScanningNode(Optional<String> cluster, String host) {}
 
@@ -70,7 +72,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     if (array.uuid().isEmpty()) {
       return start(array, array.disks());
     }
-    List<String> members = new FoundDisks(look.members()).ofArray(array.uuid().get()).names();
+    List<String> members = new ScannedDiskSet(look.members()).ofArray(array.uuid().get()).names();
     return members.isEmpty()
         ? new Verdict.Missing(
             "%s is a member of %s%s"
@@ -95,11 +97,12 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /**
-   * Returns a decision for each array that has at least one disk in the scan result, in the order of the disks.
+   * Returns a decision for each array that has at least one disk in the scan result, in the order
+   * of the disks.
    */
   public static List<ScanDecision> found(
       DiskSearch.Result look, Map<String, UUID> running, ScanningNode looker) {
-    var all = new FoundDisks(look.members());
+    var all = new ScannedDiskSet(look.members());
     Map<UUID, String> names = new HashMap<>();
     running.forEach((name, uuid) -> names.put(uuid, name));
     List<ScanDecision> choices =
@@ -118,7 +121,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
    * Returns the decision for one array. The freshest superblock is authoritative, regardless of
    * which disk was found first.
    */
-  private static ScanDecision of(FoundDisks members, ScanningNode looker) {
+  private static ScanDecision of(ScannedDiskSet members, ScanningNode looker) {
     DiskSearch.FoundMember freshest =
         Collections.max(
             members.list(), Comparator.comparingLong(found -> found.superblock().events()));
@@ -129,7 +132,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /**
-   * Rejects this array if another array has the same name. None of the arrays with that name is assembled, because the order in which they were found is arbitrary.
+   * Rejects this array if another array has the same name. None of the arrays with that name is
+   * assembled, because the order in which they were found is arbitrary.
    */
   private ScanDecision rejectIfNameIsAmbiguous(List<ScanDecision> all, Map<String, UUID> running) {
     if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
@@ -162,7 +166,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     return "mirrorctl assemble %s %s"
         .formatted(
             name,
-            disks.stream().map(DeviceNames.HOST::best).map(ShellWord::of).collect(joining(" ")));
+            disks.stream().map(DeviceNames.HOST::best).map(ShellQuoter::of).collect(joining(" ")));
   }
 
   private static Verdict verdict(
@@ -187,7 +191,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
       DiskSearch.FoundMember member, ScanningNode looker) {
     String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
     if (looker.cluster().isEmpty()) {
-      return foreign("the array is for the nodes of %s, and this node belongs to none".formatted(cluster));
+      return foreign(
+          "the array is for the nodes of %s, and this node belongs to none".formatted(cluster));
     }
     return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
         ? Optional.empty()
@@ -197,7 +202,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /**
-   * Rejects an array that was created on another host. Another host that sees the same disks may be using the array, and nothing on the disks would reveal that use.
+   * Rejects an array that was created on another host. Another host that sees the same disks may be
+   * using the array, and nothing on the disks would reveal that use.
    */
   private static Optional<Verdict> otherHost(
       DiskSearch.FoundMember member, List<String> disks, ScanningNode looker) {

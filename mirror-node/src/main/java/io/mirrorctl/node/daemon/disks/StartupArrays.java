@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -56,7 +56,8 @@ public final class StartupArrays {
   }
 
   /**
-   * Returns the configuration change that the node needs in order to find all the given disks of an array at its next start. The result is empty if no change is needed.
+   * Returns the configuration change that the node needs in order to find all the given disks of an
+   * array at its next start. The result is empty if no change is needed.
    */
   public Optional<String> gap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);
@@ -98,7 +99,7 @@ public final class StartupArrays {
 
   static String option(String name, Collection<String> disks) {
     return "--assemble "
-        + ShellWord.of(
+        + ShellQuoter.of(
             name
                 + "="
                 + disks.stream()

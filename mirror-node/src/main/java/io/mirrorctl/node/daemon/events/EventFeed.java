@@ -27,7 +27,8 @@ public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
 
   /**
-   * The name of the logger that describes incidents from start to end. The INFO lines of this logger are shown by default.
+   * The name of the logger that describes incidents from start to end. The INFO lines of this
+   * logger are shown by default.
    */
   public static final String INCIDENT_LOG = "io.mirrorctl.incidents";
 
@@ -64,7 +65,8 @@ public final class EventFeed implements AutoCloseable {
   }
 
   /**
-   * Returns whether an event belongs in the incident log. Pauses of I/O are excluded, because every membership change pauses I/O briefly, and a long pause is logged as a problem.
+   * Returns whether an event belongs in the incident log. Pauses of I/O are excluded, because every
+   * membership change pauses I/O briefly, and a long pause is logged as a problem.
    */
   private static boolean isMilestone(NodeEvent event) {
     return event.severity() != Severity.DEBUG

@@ -1,6 +1,6 @@
 /**
- * The events of a node. {@link Events} creates them with their messages, and {@link EventFeed}
- * delivers them to all listeners.
+ * The events of a node. {@link NodeEventFactory} creates them with their messages, and {@link
+ * EventFeed} delivers them to all listeners.
  *
  * <p>Not API: may change in any release.
  */

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.internal.integrity.DamageSummary;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -23,12 +23,12 @@ final class ArrayCheck {
   /** A request that has waited this long counts as stalled. */
   static final long STALL_MILLIS = 5_000;
 
-  private final NodeArray array;
+  private final RunningArray array;
   private final String name;
   private final MemberCheck members;
   private volatile Optional<String> overruled = Optional.empty();
 
-  ArrayCheck(NodeArray array, MemberCheck members) {
+  ArrayCheck(RunningArray array, MemberCheck members) {
     this.array = array;
     this.name = array.name();
     this.members = members;
@@ -49,9 +49,10 @@ final class ArrayCheck {
 
   /**
    * Reports the array's current problems to {@code out}.
+   *
    * @param clusterDelay why the cluster may be delaying I/O to shared arrays
    */
-  void find(Optional<String> clusterDelay, Consumer<Finding> out) {
+  void find(Optional<String> clusterDelay, Consumer<HealthFinding> out) {
     if (overruled.isPresent()) {
       out.accept(
           finding(
@@ -109,7 +110,7 @@ final class ArrayCheck {
                     .command("mirrorctl sync %s --resume", name)));
   }
 
-  private void findDamage(Consumer<Finding> out) {
+  private void findDamage(Consumer<HealthFinding> out) {
     DamageSummary damage = array.mirror().damage().summary();
     if (damage.damagedSectors() > 0) {
       out.accept(
@@ -123,7 +124,7 @@ final class ArrayCheck {
               .command("mirrorctl repair %s", name));
     }
     if (damage.differingSectors() > 0) {
-      Finding differing =
+      HealthFinding differing =
           finding(
               ProblemCode.COPIES_DIFFER,
               "%d sectors differ between the disks of %s"
@@ -162,7 +163,7 @@ final class ArrayCheck {
     };
   }
 
-  private Finding finding(ProblemCode code, String message) {
-    return new Finding(code, name, name, message);
+  private HealthFinding finding(ProblemCode code, String message) {
+    return new HealthFinding(code, name, name, message);
   }
 }

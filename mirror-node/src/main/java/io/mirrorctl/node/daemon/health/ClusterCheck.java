@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.dlm.member.HoldCause;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import java.util.List;
@@ -19,9 +19,11 @@ import java.util.stream.Stream;
  * @param hasSharedArrays whether any data on this node depends on the cluster
  */
 record ClusterCheck(
-    String self, ClusterSnapshot cluster, List<AwayNode> away, boolean hasSharedArrays) {
+    String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot, extended with the dead nodes of the previous snapshot while I/O is still paused for a regroup. A dead node leaves the view when the regroup starts, but is recorded as lost only when the regroup ends.
+   * Returns the new snapshot, extended with the dead nodes of the previous snapshot while I/O is
+   * still paused for a regroup. A dead node leaves the view when the regroup starts, but is
+   * recorded as lost only when the regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -52,7 +54,7 @@ record ClusterCheck(
         now.view());
   }
 
-  void find(long wallMillis, Consumer<Finding> out) {
+  void find(long wallMillis, Consumer<HealthFinding> out) {
     cluster.out().map(this::halted).ifPresent(out);
     cluster.lease().filter(_ -> !isConnected()).map(this::disconnected).ifPresent(out);
     unresponsivePeers().map(this::takeover).forEach(out);
@@ -61,7 +63,7 @@ record ClusterCheck(
         .filter(
             hold -> hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayCheck.STALL_MILLIS)
         .map(hold ->
-            new Finding(
+            new HealthFinding(
                     ProblemCode.IO_STALLED,
                     "",
                     self,
@@ -70,12 +72,12 @@ record ClusterCheck(
                 .severity(impact())
                 .age(hold.millis()))
         .ifPresent(out);
-    for (AwayNode node : away) {
+    for (OfflineNode node : away) {
       if (node.lost()
           && !node.name().equals(self)
           && cluster.peers().stream().noneMatch(peer -> peer.number() == node.number())) {
         out.accept(
-            new Finding(
+            new HealthFinding(
                     ProblemCode.NODE_DOWN,
                     "",
                     node.name(),
@@ -126,7 +128,9 @@ record ClusterCheck(
   }
 
   /**
-   * Returns the peers that are being taken over or have been silent for too long. Silent peers are ignored while this node misses its own lease renewals, because it then also misses the renewals of its peers.
+   * Returns the peers that are being taken over or have been silent for too long. Silent peers are
+   * ignored while this node misses its own lease renewals, because it then also misses the renewals
+   * of its peers.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =
@@ -145,9 +149,9 @@ record ClusterCheck(
     return hasSharedArrays ? Severity.CRITICAL : Severity.WARNING;
   }
 
-  private Finding halted(ClusterSnapshot.Out out) {
-    Finding finding =
-        new Finding(
+  private HealthFinding halted(ClusterSnapshot.Out out) {
+    HealthFinding finding =
+        new HealthFinding(
                 ProblemCode.NODE_HALTED,
                 "",
                 self,
@@ -163,25 +167,25 @@ record ClusterCheck(
         : finding.severity(Severity.INFO).advice("Restart the node to rejoin the cluster.");
   }
 
-  private Finding disconnected(ClusterSnapshot.LeaseStatus lease) {
+  private HealthFinding disconnected(ClusterSnapshot.LeaseStatus lease) {
     String fault =
         "ZooKeeper at %s does not respond to node %s".formatted(cluster.zookeeper(), self);
     return lease.leftMillis() > 0
-        ? new Finding(
+        ? new HealthFinding(
             ProblemCode.ZOOKEEPER_UNREACHABLE,
             "",
             self,
             fault + ". Shared arrays keep running until its lease expires")
-        : new Finding(
+        : new HealthFinding(
                 ProblemCode.LEASE_EXPIRED, "", self, fault + ", so I/O to shared arrays is paused")
             .severity(impact());
   }
 
-  private Finding takeover(ClusterSnapshot.Peer peer) {
+  private HealthFinding takeover(ClusterSnapshot.Peer peer) {
     String name = peer.name();
-    Finding finding =
+    HealthFinding finding =
         peer.needsFencing()
-            ? new Finding(
+            ? new HealthFinding(
                     ProblemCode.TAKEOVER_BLOCKED,
                     "",
                     name,
@@ -191,7 +195,7 @@ record ClusterCheck(
                     "Fix the fencing, or power %s off. The node corrupts data if it can still write. Only when it is off, run:"
                         .formatted(name))
                 .command("mirrorctl eject %s --fenced", name)
-            : new Finding(
+            : new HealthFinding(
                 ProblemCode.TAKEOVER_PENDING,
                 "",
                 name,

@@ -23,7 +23,7 @@ public final class DiskServerHealth implements AutoCloseable {
   private final String name;
   private final Env env;
   private final PathMonitor path;
-  private final Probe<HostResources> resources;
+  private final BackgroundProbe<HostResources> resources;
   private final ProblemTracker tracker;
   private final List<Future<?>> timers;
 
@@ -36,7 +36,7 @@ public final class DiskServerHealth implements AutoCloseable {
     List<Path> certificates =
         Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
     this.resources =
-        new Probe<>(
+        new BackgroundProbe<>(
             "free space and certificates",
             HostResources.UNKNOWN,
             HostResources.INTERVAL,
@@ -44,7 +44,8 @@ public final class DiskServerHealth implements AutoCloseable {
             env);
     this.tracker = new ProblemTracker(name, _ -> {}, env);
     var cycle =
-        new Probe<Boolean>("the health of the disk server", true, Duration.ZERO, this::cycle, env);
+        new BackgroundProbe<Boolean>(
+            "the health of the disk server", true, Duration.ZERO, this::cycle, env);
     this.timers =
         List.of(
             env.repeat("check the path of the disk", PathMonitor.INTERVAL, path::poll),
@@ -64,12 +65,12 @@ public final class DiskServerHealth implements AutoCloseable {
     return new Health(name, tracker.update(this::find), List.of());
   }
 
-  private List<Finding> find() {
-    List<Finding> found = new ArrayList<>();
+  private List<HealthFinding> find() {
+    List<HealthFinding> found = new ArrayList<>();
     path.fault()
         .ifPresent(fault ->
             found.add(
-                new Finding(
+                new HealthFinding(
                         ProblemCode.MEMBER_AT_RISK,
                         "",
                         name,

@@ -8,13 +8,15 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Finds ZooKeeper servers that do not serve clients. The ZooKeeper client uses one server at a time, so it would not notice that the ensemble has lost its redundancy.
+ * Finds ZooKeeper servers that do not serve clients. The ZooKeeper client uses one server at a
+ * time, so it would not notice that the ensemble has lost its redundancy.
  *
  * <p>Threading: one thread at a time. {@link #find} blocks.
  */
 final class EnsembleCheck {
   /**
-   * The interval between probes while all ZooKeeper servers are up. The interval is long because the servers log each connection.
+   * The interval between probes while all ZooKeeper servers are up. The interval is long because
+   * the servers log each connection.
    */
   private static final long HEALTHY_INTERVAL_MILLIS = 60_000;
 
@@ -24,6 +26,7 @@ final class EnsembleCheck {
 
   /**
    * Creates the check.
+   *
    * @param serving queries whether each server is serving
    */
   EnsembleCheck(Await.Task<Map<String, Boolean>> serving, Env env) {
@@ -32,11 +35,11 @@ final class EnsembleCheck {
     this.completeMillis = env.millis();
   }
 
-  List<Finding> find() throws IOException {
+  List<HealthFinding> find() throws IOException {
     if (env.millis() - completeMillis < HEALTHY_INTERVAL_MILLIS) {
       return List.of();
     }
-    List<Finding> found =
+    List<HealthFinding> found =
         serving.run().entrySet().stream()
             .filter(server -> !server.getValue())
             .map(server -> down(server.getKey()))
@@ -48,10 +51,11 @@ final class EnsembleCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The finding always gets the grace period for planned work, because a reboot cannot be distinguished from a failure.
+   * Returns the finding for a ZooKeeper server that is down. The finding always gets the grace
+   * period for planned work, because a reboot cannot be distinguished from a failure.
    */
-  private static Finding down(String server) {
-    return new Finding(
+  private static HealthFinding down(String server) {
+    return new HealthFinding(
             ProblemCode.ZOOKEEPER_SERVER_DOWN,
             "",
             server,

@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.FileSpace;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.ha.link.LinkConfig;
-import io.mirrorctl.nbd.HostReport;
+import io.mirrorctl.nbd.HostHealthSource;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -42,10 +42,11 @@ record HostResources(
   record Expiry(String file, long notAfterMillis) {}
 
   /**
-   * Returns the resources of the host that stores a member, as the member's device reports them. This method can block on a local file system.
+   * Returns the resources of the host that stores a member, as the member's device reports them.
+   * This method can block on a local file system.
    */
   static HostResources of(BlockDevice disk) throws IOException {
-    return disk instanceof HostReport server
+    return disk instanceof HostHealthSource server
         ? decode(server.hostReport())
         : measure(Optional.of(disk), List.of(), List.of());
   }
@@ -80,9 +81,7 @@ record HostResources(
             .toList());
   }
 
-  /**
-   * Measures the resources of this host. This method can block on a file system.
-   */
+  /** Measures the resources of this host. This method can block on a file system. */
   static HostResources measure(
       Optional<BlockDevice> disk, List<Path> directories, List<Path> certificates)
       throws IOException {

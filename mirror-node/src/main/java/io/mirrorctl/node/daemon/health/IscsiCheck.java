@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.health;
 
-import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.KnownTargets;
+import io.mirrorctl.node.targets.TargetRegistry;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.util.List;
@@ -15,25 +15,26 @@ import java.util.function.Function;
 
 /**
  * A snapshot of the iSCSI targets and their paths, from which {@link #find} derives their problems.
+ *
  * @param link this node's interlink, if it has one
  */
 record IscsiCheck(
     List<TargetStatus> targets,
-    List<KnownTargets.HeadPath> paths,
+    List<TargetRegistry.HeadPath> paths,
     List<String> withoutAddress,
     Optional<HeadsStatus.Link> link) {
   static final IscsiCheck NONE = new IscsiCheck(List.of(), List.of(), List.of(), Optional.empty());
 
-  static IscsiCheck of(NodeIscsi iscsi) throws IOException {
+  static IscsiCheck of(IscsiFrontEnd iscsi) throws IOException {
     List<TargetStatus> targets = iscsi.list();
     if (targets.isEmpty()) {
       return NONE;
     }
-    KnownTargets known = iscsi.targets().known();
+    TargetRegistry known = iscsi.targets().known();
     return new IscsiCheck(targets, known.paths(), known.headsWithoutAddress(), known.link());
   }
 
-  void find(String self, List<AwayNode> away, Consumer<Finding> out) {
+  void find(String self, List<OfflineNode> away, Consumer<HealthFinding> out) {
     for (TargetStatus target : targets) {
       if (target.heads().contains(self)) {
         target.luns().stream()
@@ -44,17 +45,17 @@ record IscsiCheck(
           && !target.luns().isEmpty()
           && !target.mode().equals("single")) {
         out.accept(
-            new Finding(
+            new HealthFinding(
                 ProblemCode.TARGET_UNSERVED,
                 "",
                 target.iqn(),
                 "No node serves the iSCSI target " + target.iqn()));
       }
     }
-    for (KnownTargets.HeadPath path : paths) {
+    for (TargetRegistry.HeadPath path : paths) {
       if (!path.up()) {
         out.accept(
-            new Finding(
+            new HealthFinding(
                     ProblemCode.ISCSI_PATH_DOWN,
                     "",
                     path.node(),
@@ -68,7 +69,7 @@ record IscsiCheck(
     }
     withoutAddress.forEach(node ->
         out.accept(
-            new Finding(
+            new HealthFinding(
                 ProblemCode.ISCSI_PATH_HIDDEN,
                 "",
                 node,
@@ -79,7 +80,7 @@ record IscsiCheck(
             down.node()
                 .ifPresent(node ->
                     out.accept(
-                        new Finding(
+                        new HealthFinding(
                             ProblemCode.INTERLINK_DOWN,
                             "",
                             node,
@@ -87,10 +88,10 @@ record IscsiCheck(
                                 .formatted(node, down.reason().map(": "::concat).orElse(""))))));
   }
 
-  private static Finding unavailable(TargetStatus target, TargetStatus.Lun lun) {
-    Function<String, Finding> because =
+  private static HealthFinding unavailable(TargetStatus target, TargetStatus.Lun lun) {
+    Function<String, HealthFinding> because =
         reason ->
-            new Finding(
+            new HealthFinding(
                 ProblemCode.LUN_UNAVAILABLE,
                 lun.array(),
                 target.iqn(),

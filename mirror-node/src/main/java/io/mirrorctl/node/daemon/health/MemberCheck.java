@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.PathMonitor;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.time.Duration;
 import java.util.HashMap;
@@ -27,26 +27,24 @@ final class MemberCheck {
   private static final Duration ERROR_MEMORY = Duration.ofHours(1);
   private static final long SLOW_MILLIS = 1_000;
 
-  private final NodeArray array;
+  private final RunningArray array;
   private final Function<String, Optional<MeteredDisk>> openDisks;
   private final Env env;
-  private final Map<MeteredDisk, Probe<Inspection>> probes = new LinkedHashMap<>();
+  private final Map<MeteredDisk, BackgroundProbe<Inspection>> probes = new LinkedHashMap<>();
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
-  /**
-   * The facts about a disk that are obtained through system calls, which can block.
-   */
+  /** The facts about a disk that are obtained through system calls, which can block. */
   private record Inspection(Optional<String> fault, HostResources host) {}
 
   private record ErrorCount(long count, long changedMillis) {}
 
-  MemberCheck(NodeArray array, Function<String, Optional<MeteredDisk>> openDisks, Env env) {
+  MemberCheck(RunningArray array, Function<String, Optional<MeteredDisk>> openDisks, Env env) {
     this.array = array;
     this.openDisks = openDisks;
     this.env = env;
   }
 
-  void find(ArrayStatus status, Consumer<Finding> out) {
+  void find(ArrayStatus status, Consumer<HealthFinding> out) {
     refreshProbes(status);
     boolean hasWorkingCopy =
         status.members().stream()
@@ -65,7 +63,7 @@ final class MemberCheck {
         .all()
         .forEach(risk ->
             out.accept(
-                new Finding(
+                new HealthFinding(
                         ProblemCode.MEMBER_AT_RISK,
                         array.name(),
                         risk.disk(),
@@ -92,7 +90,8 @@ final class MemberCheck {
   }
 
   /**
-   * Updates the probes of all open disks of the array. Faulty disks are included, because a full file system may be the reason for their failure.
+   * Updates the probes of all open disks of the array. Faulty disks are included, because a full
+   * file system may be the reason for their failure.
    */
   private void refreshProbes(ArrayStatus status) {
     List<MeteredDisk> disks =
@@ -106,8 +105,8 @@ final class MemberCheck {
     disks.forEach(disk -> probes.computeIfAbsent(disk, this::newProbe).refresh());
   }
 
-  private Probe<Inspection> newProbe(MeteredDisk disk) {
-    return new Probe<>(
+  private BackgroundProbe<Inspection> newProbe(MeteredDisk disk) {
+    return new BackgroundProbe<>(
         disk.name(),
         new Inspection(Optional.empty(), HostResources.UNKNOWN),
         PathMonitor.INTERVAL,
@@ -138,12 +137,12 @@ final class MemberCheck {
         });
   }
 
-  private Finding unresponsive(
+  private HealthFinding unresponsive(
       ArrayStatus.MemberStatus member, String fault, boolean hasWorkingCopy) {
     String name = array.name();
     String disk = member.disk();
     if (member.state() instanceof MemberState.Spare) {
-      return new Finding(
+      return new HealthFinding(
               ProblemCode.SPARE_UNAVAILABLE,
               name,
               disk,
@@ -157,13 +156,13 @@ final class MemberCheck {
           .command("mirrorctl remove %s %s", name, disk);
     }
     if (member.state() instanceof MemberState.InSync && !hasWorkingCopy) {
-      return new Finding(
+      return new HealthFinding(
           ProblemCode.LAST_COPY_UNRESPONSIVE,
           name,
           disk,
           "%s has no working copy, because disk %s %s".formatted(name, disk, fault));
     }
-    return new Finding(
+    return new HealthFinding(
             ProblemCode.DISK_UNRESPONSIVE,
             name,
             disk,
@@ -173,7 +172,7 @@ final class MemberCheck {
         .command("mirrorctl fail %s %s", name, disk);
   }
 
-  private void findErrors(ArrayStatus.MemberStatus member, Consumer<Finding> out) {
+  private void findErrors(ArrayStatus.MemberStatus member, Consumer<HealthFinding> out) {
     long corrupt =
         array
             .mirror()
@@ -190,7 +189,7 @@ final class MemberCheck {
     if (member.badSectors() > 0
         || (count > 0 && env.millis() - last.changedMillis() < ERROR_MEMORY.toMillis())) {
       out.accept(
-          new Finding(
+          new HealthFinding(
                   ProblemCode.DISK_ERRORS,
                   array.name(),
                   member.disk(),

@@ -2,22 +2,22 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.arrays.AbsentArray;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
-import io.mirrorctl.node.targets.KnownTargets;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
@@ -33,47 +33,43 @@ import java.util.stream.Stream;
 /**
  * The health model of a node, which computes the list of problems that all status displays show.
  *
- * <p>The state of arrays is read from memory for each query, so the effect of a command is visible immediately. Checks that need a disk, a file system or ZooKeeper run in the background in a {@link Probe}.
+ * <p>The state of arrays is read from memory for each query, so the effect of a command is visible
+ * immediately. Checks that need a disk, a file system or ZooKeeper run in the background in a
+ * {@link BackgroundProbe}.
  *
  * <p>Threading: any thread.
  */
 public final class NodeHealth implements AutoCloseable {
-  /**
-   * How long planned work, such as a reboot, may last before it raises an alarm.
-   */
+  /** How long planned work, such as a reboot, may last before it raises an alarm. */
   public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
 
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
-  /**
-   * How long a health query waits for a snapshot of in-memory state that another thread owns.
-   */
+  /** How long a health query waits for a snapshot of in-memory state that another thread owns. */
   private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
 
   private final String name;
-  private final NodeArrays arrays;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final Env env;
   private final ProblemTracker tracker;
-  private final Map<NodeArray, ArrayCheck> checks = new ConcurrentHashMap<>();
-  private final Probe<Optional<ClusterSnapshot>> cluster;
-  private final Probe<IscsiCheck> targets;
-  private final Probe<HostResources> resources;
-  private final Probe<List<Finding>> ensemble;
-  private final Probe<HealthExchange.Others> others;
-  private final Probe<List<Finding>> attachments;
+  private final Map<RunningArray, ArrayCheck> checks = new ConcurrentHashMap<>();
+  private final BackgroundProbe<Optional<ClusterSnapshot>> cluster;
+  private final BackgroundProbe<IscsiCheck> targets;
+  private final BackgroundProbe<HostResources> resources;
+  private final BackgroundProbe<List<HealthFinding>> ensemble;
+  private final BackgroundProbe<ClusterHealthExchange.Others> others;
+  private final BackgroundProbe<List<HealthFinding>> attachments;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
-  /**
-   * Creates the health model. The model must be created before the node assembles any array.
-   */
+  /** Creates the health model. The model must be created before the node assembles any array. */
   public NodeHealth(
       NodeConfig config,
       Optional<ClusterMembership> membership,
-      NodeArrays arrays,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
-      NodeIscsi iscsi,
+      IscsiFrontEnd iscsi,
       EventFeed events,
       Env env) {
     this.name = config.name();
@@ -82,7 +78,7 @@ public final class NodeHealth implements AutoCloseable {
     this.env = env;
     this.tracker = new ProblemTracker(name, events::publish, env);
     this.cluster =
-        new Probe<>(
+        new BackgroundProbe<>(
             "the cluster membership",
             Optional.empty(),
             Duration.ZERO,
@@ -93,17 +89,18 @@ public final class NodeHealth implements AutoCloseable {
                     : Optional.empty(),
             env);
     this.targets =
-        new Probe<>(
+        new BackgroundProbe<>(
             "the iSCSI targets", IscsiCheck.NONE, Duration.ZERO, () -> IscsiCheck.of(iscsi), env);
     this.resources =
-        new Probe<>(
+        new BackgroundProbe<>(
             "free space and certificates",
             HostResources.UNKNOWN,
             HostResources.INTERVAL,
             () -> HostResources.measure(config),
             env);
     this.attachments =
-        new Probe<>("the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
+        new BackgroundProbe<>(
+            "the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
     boolean hasSeveralServers =
         config
             .cluster()
@@ -115,29 +112,31 @@ public final class NodeHealth implements AutoCloseable {
             .filter(_ -> hasSeveralServers)
             .map(member -> new EnsembleCheck(member::probeZooKeeper, env));
     this.ensemble =
-        new Probe<>(
+        new BackgroundProbe<>(
             "the ZooKeeper servers",
             List.of(),
             HostResources.INTERVAL,
             () -> servers.isPresent() ? servers.get().find() : List.of(),
             env);
-    Optional<HealthExchange> exchange = membership.map(HealthExchange::new);
+    Optional<ClusterHealthExchange> exchange = membership.map(ClusterHealthExchange::new);
     this.others =
-        new Probe<>(
+        new BackgroundProbe<>(
             "the other nodes",
-            HealthExchange.Others.NONE,
+            ClusterHealthExchange.Others.NONE,
             Duration.ZERO,
             () ->
                 exchange.isPresent()
                     ? exchange.get().exchange(ownReport())
-                    : HealthExchange.Others.NONE,
+                    : ClusterHealthExchange.Others.NONE,
             env);
     arrays.beforeUse(array -> array.mirror().listen(checkOf(array)::onEvent));
   }
 
   /** Starts to log problems and to share them with the other nodes. */
   public void start() {
-    var cycle = new Probe<Boolean>("the health of the node", true, Duration.ZERO, this::cycle, env);
+    var cycle =
+        new BackgroundProbe<Boolean>(
+            "the health of the node", true, Duration.ZERO, this::cycle, env);
     cycle.refresh();
     timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
   }
@@ -147,10 +146,10 @@ public final class NodeHealth implements AutoCloseable {
     attachmentQuery = query;
   }
 
-  private List<Finding> findInAttachments() throws IOException {
+  private List<HealthFinding> findInAttachments() throws IOException {
     return attachmentQuery.run().stream()
         .map(problem ->
-            new Finding(
+            new HealthFinding(
                     ProblemCode.of(problem).orElseThrow(),
                     problem.array(),
                     problem.subject(),
@@ -161,7 +160,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   private boolean cycle() {
-    Stream.of(resources, ensemble, attachments, others).forEach(Probe::refresh);
+    Stream.of(resources, ensemble, attachments, others).forEach(BackgroundProbe::refresh);
     var _ = current();
     tracker.announce();
     return true;
@@ -176,7 +175,7 @@ public final class NodeHealth implements AutoCloseable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
-    HealthExchange.Others known = others.latest();
+    ClusterHealthExchange.Others known = others.latest();
     return new Health(
         name,
         known.mergeWith(ownReport()),
@@ -184,7 +183,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /** Returns the nodes that are not members of the cluster, as far as is known. */
-  public List<AwayNode> awayNodes() {
+  public List<OfflineNode> awayNodes() {
     return others.latest().away();
   }
 
@@ -194,14 +193,16 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /** Returns the latest snapshot of the paths to the targets that several nodes serve. */
-  public List<KnownTargets.HeadPath> iscsiPaths() {
+  public List<TargetRegistry.HeadPath> iscsiPaths() {
     return targets.latest().paths();
   }
 
   /**
-   * Returns the outage state of an array that is still listed as running although it serves no clients. The node normally withdraws such an array within moments, but a hung disk delays the withdrawal.
+   * Returns the outage state of an array that is still listed as running although it serves no
+   * clients. The node normally withdraws such an array within moments, but a hung disk delays the
+   * withdrawal.
    */
-  public Optional<String> outage(NodeArray array, Health health) {
+  public Optional<String> outage(RunningArray array, Health health) {
     Instant settled = env.wallClock().instant().minusMillis(ArrayCheck.STALL_MILLIS);
     for (Problem problem : health.local().problems()) {
       boolean affected = problem.array().equals(array.name());
@@ -211,22 +212,22 @@ public final class NodeHealth implements AutoCloseable {
       } else if (lasting
           && array.shared().isPresent()
           && ProblemCode.NODE_HALTED.matches(problem)) {
-        return Optional.of(AbsentArray.Cause.HALTED.state());
+        return Optional.of(NotRunningArray.Cause.HALTED.state());
       } else if (lasting && affected && ProblemCode.PATH_LOST.matches(problem)) {
-        return Optional.of(AbsentArray.Cause.PATH_LOST.state());
+        return Optional.of(NotRunningArray.Cause.PATH_LOST.state());
       }
     }
     return Optional.empty();
   }
 
-  private HealthExchange.NodeReport ownReport() {
-    return new HealthExchange.NodeReport(sharedArrays(), tracker.update(this::find));
+  private ClusterHealthExchange.NodeReport ownReport() {
+    return new ClusterHealthExchange.NodeReport(sharedArrays(), tracker.update(this::find));
   }
 
   private List<String> sharedArrays() {
     return arrays.all().stream()
         .filter(array -> array.shared().isPresent())
-        .map(NodeArray::name)
+        .map(RunningArray::name)
         .toList();
   }
 
@@ -236,21 +237,21 @@ public final class NodeHealth implements AutoCloseable {
     return cluster.latest().map(look -> new ClusterCheck(name, look, awayNodes(), shares));
   }
 
-  private ArrayCheck checkOf(NodeArray array) {
+  private ArrayCheck checkOf(RunningArray array) {
     return checks.computeIfAbsent(
         array, _ -> new ArrayCheck(array, new MemberCheck(array, arrays::disk, env)));
   }
 
-  private List<Finding> find() {
-    List<Finding> found = new ArrayList<>(ensemble.latest());
+  private List<HealthFinding> find() {
+    List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
     Optional<ClusterCheck> membership = clusterCheck();
     membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
     List<ResourceCheck.Source> hosts = new ArrayList<>();
     hosts.add(new ResourceCheck.Source("", name, "node " + name, resources.latest()));
-    checks.keySet().removeIf(NodeArray::isOver);
-    for (NodeArray array : arrays.all()) {
+    checks.keySet().removeIf(RunningArray::isOver);
+    for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
         ArrayCheck check = checkOf(array);
         check.find(membership.flatMap(ClusterCheck::delay), found::add);
@@ -258,7 +259,7 @@ public final class NodeHealth implements AutoCloseable {
       }
     }
     scans.absent().stream()
-        .filter(array -> !halted || array.cause() != AbsentArray.Cause.HALTED)
+        .filter(array -> !halted || array.cause() != NotRunningArray.Cause.HALTED)
         .map(this::absent)
         .forEach(found::add);
     if (!halted) {
@@ -270,9 +271,9 @@ public final class NodeHealth implements AutoCloseable {
     return found;
   }
 
-  private Finding absent(AbsentArray array) {
-    return new Finding(
-            array.cause() == AbsentArray.Cause.PATH_LOST
+  private HealthFinding absent(NotRunningArray array) {
+    return new HealthFinding(
+            array.cause() == NotRunningArray.Cause.PATH_LOST
                 ? ProblemCode.PATH_LOST
                 : ProblemCode.ARRAY_WAITING,
             array.array(),

@@ -6,7 +6,7 @@ import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.time.Instant;
@@ -21,13 +21,17 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A tracker that follows each problem from its start to its end. The tracker records start times, escalates planned work that takes too long, and reports each start and end in the log and as an event.
+ * A tracker that follows each problem from its start to its end. The tracker records start times,
+ * escalates planned work that takes too long, and reports each start and end in the log and as an
+ * event.
  *
- * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding the lock.
+ * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding
+ * the lock.
  */
 final class ProblemTracker {
   /**
-   * How long a problem must last before it is logged and published as an event. A newer problem appears only in the list of problems.
+   * How long a problem must last before it is logged and published as an event. A newer problem
+   * appears only in the list of problems.
    */
   static final Duration SETTLE_TIME = Duration.ofSeconds(2);
 
@@ -38,7 +42,7 @@ final class ProblemTracker {
   private final String node;
   private final Consumer<NodeEvent> events;
   private final Env env;
-  private final Map<Finding.Key, Incident> open = new LinkedHashMap<>();
+  private final Map<HealthFinding.Key, Incident> open = new LinkedHashMap<>();
   private final List<Runnable> announcements = new ArrayList<>();
 
   private static final class Incident {
@@ -61,21 +65,23 @@ final class ProblemTracker {
 
   /**
    * Returns the current problems.
-   * @param checks supplies the current findings and must not block. The supplier runs under the lock, so that an older result cannot replace a newer one
+   *
+   * @param checks supplies the current findings and must not block. The supplier runs under the
+   *     lock, so that an older result cannot replace a newer one
    */
-  synchronized List<Problem> update(Supplier<List<Finding>> checks) {
-    Map<Finding.Key, Incident> ended = new LinkedHashMap<>(open);
-    List<Finding> findings =
+  synchronized List<Problem> update(Supplier<List<HealthFinding>> checks) {
+    Map<HealthFinding.Key, Incident> ended = new LinkedHashMap<>(open);
+    List<HealthFinding> findings =
         checks.get().stream().sorted(Comparator.comparing(one -> one.key().code())).toList();
     open.clear();
-    for (Finding finding : findings) {
+    for (HealthFinding finding : findings) {
       open.computeIfAbsent(finding.key(), key -> advance(finding, ended.remove(key)));
     }
     ended.values().forEach(this::resolve);
     return open.values().stream().map(incident -> incident.problem).toList();
   }
 
-  private Incident advance(Finding finding, @Nullable Incident incident) {
+  private Incident advance(HealthFinding finding, @Nullable Incident incident) {
     long now = env.millis();
     if (incident == null) {
       Instant since =
@@ -109,7 +115,8 @@ final class ProblemTracker {
       // Skip the generic event if the problem has a dedicated event, because two events would send
       // two notification mails.
       if (alarming && (before != null || code.event().isEmpty())) {
-        announcements.add(() -> events.accept(Events.problem(env.wallClock().instant(), problem)));
+        announcements.add(
+            () -> events.accept(NodeEventFactory.problem(env.wallClock().instant(), problem)));
       }
     } else if (alarming && now - incident.loggedMillis >= REMINDER_INTERVAL.toMillis()) {
       incident.loggedMillis = now;
@@ -128,7 +135,7 @@ final class ProblemTracker {
     if (problem == null) {
       return;
     }
-    NodeEvent event = Events.problemResolved(env.wallClock().instant(), problem);
+    NodeEvent event = NodeEventFactory.problemResolved(env.wallClock().instant(), problem);
     announcements.add(() -> LOG.log(Level.INFO, "problem resolved: {0}", event.message()));
     if (problem.severity() != Severity.INFO) {
       announcements.add(() -> events.accept(event));

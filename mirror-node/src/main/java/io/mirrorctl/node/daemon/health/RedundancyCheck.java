@@ -3,28 +3,29 @@ package io.mirrorctl.node.daemon.health;
 import com.google.common.base.Ascii;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.readd.FailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * A health check that compares an array's in-sync copies with the configured number, and explains why any are missing.
+ * A health check that compares an array's in-sync copies with the configured number, and explains
+ * why any are missing.
  */
 final class RedundancyCheck {
   private RedundancyCheck() {}
 
-  static void find(NodeArray array, ArrayStatus status, Consumer<Finding> out) {
+  static void find(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
     String name = array.name();
     if (inState(status, "in-sync").isEmpty()) {
       out.accept(
-          new Finding(
+          new HealthFinding(
               ProblemCode.ARRAY_FAILED, name, name, name + " has failed: no member is in sync"));
       return;
     }
@@ -34,7 +35,7 @@ final class RedundancyCheck {
     }
     for (ArrayStatus.MemberStatus member : inState(status, "faulty")) {
       out.accept(
-          new Finding(
+          new HealthFinding(
                   ProblemCode.DISK_FAILED,
                   name,
                   member.disk(),
@@ -49,14 +50,14 @@ final class RedundancyCheck {
     }
     if (!inState(status, "replacing").isEmpty()) {
       out.accept(
-          new Finding(
+          new HealthFinding(
               ProblemCode.SYNC_RUNNING,
               name,
               name,
               "A disk of %s is being replaced".formatted(name)));
     } else if (status.neededChunks() > 0 && !status.readOnly()) {
       out.accept(
-          new Finding(
+          new HealthFinding(
               ProblemCode.SYNC_RUNNING,
               name,
               name,
@@ -64,7 +65,7 @@ final class RedundancyCheck {
     }
   }
 
-  private static Finding degraded(NodeArray array, ArrayStatus status) {
+  private static HealthFinding degraded(RunningArray array, ArrayStatus status) {
     String name = array.name();
     int copies = inState(status, "in-sync").size();
     List<ArrayStatus.MemberStatus> rebuilding = inState(status, "recovering");
@@ -89,8 +90,8 @@ final class RedundancyCheck {
     if (!explained) {
       reasons.add("a disk is missing");
     }
-    Finding finding =
-        new Finding(
+    HealthFinding finding =
+        new HealthFinding(
                 ProblemCode.ARRAY_DEGRADED,
                 name,
                 name,
@@ -127,11 +128,11 @@ final class RedundancyCheck {
             .command("mirrorctl re-add %s %s", name, failed.getFirst().disk());
   }
 
-  private static Finding advise(Finding finding, String name, ReAddStatus disk) {
+  private static HealthFinding advise(HealthFinding finding, String name, ReAddStatus disk) {
     String reason = Ascii.toUpperCase(disk.reason().substring(0, 1)) + disk.reason().substring(1);
     // The reason can end with a command, whose arguments are already quoted.
     int command = reason.indexOf(" run mirrorctl ");
-    if (command >= 0 && reason.endsWith(" " + ShellWord.of(disk.disk()))) {
+    if (command >= 0 && reason.endsWith(" " + ShellQuoter.of(disk.disk()))) {
       return finding
           .advice(reason.substring(0, command) + " run:")
           .command(reason.substring(command + " run ".length()).replace("%", "%%"));
@@ -144,7 +145,8 @@ final class RedundancyCheck {
   }
 
   /**
-   * Returns whether the cause is a fault, which can explain a missing copy. A disk that an operator has excluded does not count, because it may have been removed long ago.
+   * Returns whether the cause is a fault, which can explain a missing copy. A disk that an operator
+   * has excluded does not count, because it may have been removed long ago.
    */
   private static boolean isFault(FailureCause cause) {
     return cause.isTransient()

@@ -9,9 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 
-/**
- * A health check that warns before a file system fills up or a certificate expires.
- */
+/** A health check that warns before a file system fills up or a certificate expires. */
 final class ResourceCheck {
   private static final long MIN_STATE_BYTES = 64 << 20;
   private static final Duration RENEWAL_PERIOD = Duration.ofDays(30);
@@ -22,14 +20,14 @@ final class ResourceCheck {
    * @param owner names the process in a sentence, such as "node n1"
    */
   record Source(String array, String subject, String owner, HostResources resources) {
-    private Finding finding(ProblemCode code, String message) {
-      return new Finding(code, array, subject, message);
+    private HealthFinding finding(ProblemCode code, String message) {
+      return new HealthFinding(code, array, subject, message);
     }
   }
 
   private ResourceCheck() {}
 
-  static void find(List<Source> sources, Instant now, Consumer<Finding> out) {
+  static void find(List<Source> sources, Instant now, Consumer<HealthFinding> out) {
     // Members in the same file system compete for its free space.
     Map<Long, Long> demand = new HashMap<>();
     sources.stream()

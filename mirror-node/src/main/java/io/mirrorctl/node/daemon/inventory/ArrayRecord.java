@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.ArrayNames;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import java.util.List;
@@ -17,8 +17,11 @@ import java.util.stream.Stream;
 
 /**
  * The stored description of an array that starts automatically.
+ *
  * @param disks the paths, patterns and URLs at which nodes search for the array's members
- * @param forgotten whether the operator has run {@code stop --forget} for the array. The record is flagged rather than deleted, so that nodes never mistake the loss of ZooKeeper's data for an instruction to stop.
+ * @param forgotten whether the operator has run {@code stop --forget} for the array. The record is
+ *     flagged rather than deleted, so that nodes never mistake the loss of ZooKeeper's data for an
+ *     instruction to stop.
  */
 record ArrayRecord(
     String name,
@@ -33,7 +36,7 @@ record ArrayRecord(
     disks = disks.stream().map(DiskSearch::checkPattern).distinct().sorted().toList();
   }
 
-  static ArrayRecord of(NodeArray array) {
+  static ArrayRecord of(RunningArray array) {
     return new ArrayRecord(
             array.name(),
             array.uuid(),
@@ -45,9 +48,11 @@ record ArrayRecord(
   }
 
   /**
-   * Returns a copy that includes the array's current members. The URL of a former disk server is dropped once the array is no longer degraded, because an unreachable server delays every scan. Local paths are kept, because they differ between hosts.
+   * Returns a copy that includes the array's current members. The URL of a former disk server is
+   * dropped once the array is no longer degraded, because an unreachable server delays every scan.
+   * Local paths are kept, because they differ between hosts.
    */
-  ArrayRecord withDisksOf(NodeArray array) {
+  ArrayRecord withDisksOf(RunningArray array) {
     if (!array.uuid().equals(uuid)) {
       return this;
     }

@@ -7,7 +7,8 @@ import java.util.Optional;
 /** A durable set of named text records. */
 interface RecordStore {
   /**
-   * A function that computes the new text of a record from its current text. The function may be called several times.
+   * A function that computes the new text of a record from its current text. The function may be
+   * called several times.
    */
   @FunctionalInterface
   interface Update {

@@ -10,8 +10,8 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import java.io.Closeable;
 import java.io.IOException;
@@ -37,9 +37,12 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The arrays that a node starts although its configuration does not list them. Shared arrays are recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state directory. A configured array takes precedence over a record of the same name.
+ * The arrays that a node starts although its configuration does not list them. Shared arrays are
+ * recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state
+ * directory. A configured array takes precedence over a record of the same name.
  *
- * <p>A record only tells the node which array and disks to search for. Assembly applies the same checks as for a configured array, so an outdated record cannot start an array from stale disks.
+ * <p>A record only tells the node which array and disks to search for. Assembly applies the same
+ * checks as for a configured array, so an outdated record cannot start an array from stale disks.
  *
  * <p>Threading: any thread. ZooKeeper is read only after a record has changed.
  */
@@ -56,9 +59,9 @@ public final class RememberedArrays implements Closeable {
   private record Stored(ArrayRecord record, RecordStore store) {}
 
   private final Optional<RecordStore> local;
-  private final Optional<ClusterRecords> shared;
+  private final Optional<ZooKeeperRecordStore> shared;
   private final Set<String> configured;
-  private final NodeArrays arrays;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final DiskSearch search;
   private final Stopper stopper;
@@ -78,7 +81,7 @@ public final class RememberedArrays implements Closeable {
   public RememberedArrays(
       NodeConfig config,
       Optional<ClusterMembership> membership,
-      NodeArrays arrays,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
       DiskSearch search,
       Stopper stopper,
@@ -88,9 +91,9 @@ public final class RememberedArrays implements Closeable {
             .scan()
             .last()
             .map(file ->
-                new DirectoryRecords(
+                new FileRecordStore(
                     file.resolveSibling(MoreFiles.getNameWithoutExtension(file) + ".arrays")));
-    this.shared = membership.map(cluster -> new ClusterRecords(cluster, "remembered"));
+    this.shared = membership.map(cluster -> new ZooKeeperRecordStore(cluster, "remembered"));
     this.configured =
         Stream.concat(
                 config.arrays().stream().map(NodeRequest.Assemble::array),
@@ -109,9 +112,7 @@ public final class RememberedArrays implements Closeable {
     poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));
   }
 
-  /**
-   * Returns the names of the arrays that this node will assemble at its next start.
-   */
+  /** Returns the names of the arrays that this node will assemble at its next start. */
   public NodeRequest.Autostart.Names autostart() {
     return new NodeRequest.Autostart.Names(configured, Set.copyOf(known.keySet()));
   }
@@ -120,9 +121,10 @@ public final class RememberedArrays implements Closeable {
   public Set<String> sharedNames() {
     Set<String> names =
         new TreeSet<>(
-            Maps.filterValues(known, stored -> stored.store() instanceof ClusterRecords).keySet());
+            Maps.filterValues(known, stored -> stored.store() instanceof ZooKeeperRecordStore)
+                .keySet());
     names.removeAll(configured);
-    for (NodeArray array : arrays.all()) {
+    for (RunningArray array : arrays.all()) {
       if (array.shared().isPresent()) {
         names.add(array.name());
       } else {
@@ -134,7 +136,7 @@ public final class RememberedArrays implements Closeable {
 
   /** Records a running array. */
   public void remember(String name) throws IOException, InterruptedException {
-    NodeArray array = arrays.find(name);
+    RunningArray array = arrays.find(name);
     RecordStore store =
         array.shared().isPresent()
             ? shared.orElseThrow()
@@ -177,7 +179,8 @@ public final class RememberedArrays implements Closeable {
   }
 
   /**
-   * Stops an array on this node and marks its record as forgotten, which stops the array on the other nodes too.
+   * Stops an array on this node and marks its record as forgotten, which stops the array on the
+   * other nodes too.
    */
   public void forget(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
@@ -290,12 +293,12 @@ public final class RememberedArrays implements Closeable {
   }
 
   private void recordMembers() throws IOException, InterruptedException {
-    for (NodeArray array : arrays.all()) {
+    for (RunningArray array : arrays.all()) {
       Stored stored = known.get(array.name());
       if (stored == null || !stored.record().uuid().equals(array.uuid())) {
         continue;
       }
-      if (stored.store() instanceof ClusterRecords
+      if (stored.store() instanceof ZooKeeperRecordStore
           && array.status().bitmapKind() != BitmapKind.CLUSTERED) {
         // The bitmap was converted, so other nodes must no longer start the array.
         if (local.isPresent()) {

@@ -1,14 +1,12 @@
 package io.mirrorctl.node.daemon.inventory;
 
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.daemon.ControlJson;
 import java.io.IOException;
 import tools.jackson.core.JacksonException;
 import tools.jackson.databind.node.ObjectNode;
 
-/**
- * A codec that stores a record as a JSON object with an additional {@code version} key.
- */
+/** A codec that stores a record as a JSON object with an additional {@code version} key. */
 public final class VersionedJson {
   private static final String VERSION = "version";
 
@@ -28,10 +26,10 @@ public final class VersionedJson {
    */
   public static <T extends Record> T decode(String text, Class<T> type) throws IOException {
     try {
-      if (ControlJson.MAPPER.readTree(SmallFile.onlyLine(text)) instanceof ObjectNode tree
+      if (ControlJson.MAPPER.readTree(SizeLimitedFileIo.onlyLine(text)) instanceof ObjectNode tree
           && tree.path(VERSION).isInt()) {
         if (tree.remove(VERSION).intValue() != 1) {
-          throw new IOException("it was written by a later release");
+          throw new IOException("the record was written by a later release");
         }
         return ControlJson.MAPPER.treeToValue(tree, type);
       }

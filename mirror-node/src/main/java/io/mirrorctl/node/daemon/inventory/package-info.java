@@ -1,5 +1,6 @@
 /**
- * The records that a node or its cluster keeps outside the configuration file. The records list the arrays that start automatically, the addresses of the nodes, and the disk servers.
+ * The records that a node or its cluster keeps outside the configuration file. The records list the
+ * arrays that start automatically, the addresses of the nodes, and the disk servers.
  *
  * <p>Not API: may change in any release.
  */

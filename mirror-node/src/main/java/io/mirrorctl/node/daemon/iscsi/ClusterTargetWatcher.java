@@ -4,8 +4,8 @@ import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
-import io.mirrorctl.node.targets.NodeTargets;
-import io.mirrorctl.node.targets.SharedTargets;
+import io.mirrorctl.node.targets.ClusterTargetStore;
+import io.mirrorctl.node.targets.NodeTargetManager;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.concurrent.Executor;
@@ -18,17 +18,17 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class ClusterTargetWatcher implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(ClusterTargetWatcher.class.getName());
 
-  private final NodeTargets targets;
+  private final NodeTargetManager targets;
   private final Executor sequence;
 
-  ClusterTargetWatcher(NodeTargets targets, Env env) {
+  ClusterTargetWatcher(NodeTargetManager targets, Env env) {
     this.targets = targets;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /** Starts watching for changes, and returns once the node has read the current targets. */
   void begin(ClusterNode node) throws IOException {
-    var shared = new SharedTargets(node.lockspaces());
+    var shared = new ClusterTargetStore(node.lockspaces());
     var due = new AtomicBoolean();
     shared.watch(() -> {
       if (due.compareAndSet(false, true)) {
@@ -41,7 +41,7 @@ final class ClusterTargetWatcher implements ClusterMembership.Tenant {
     targets.follow(shared);
   }
 
-  private void follow(ClusterNode node, SharedTargets shared) {
+  private void follow(ClusterNode node, ClusterTargetStore shared) {
     try {
       if (node.ended().isEmpty()) {
         targets.follow(shared);

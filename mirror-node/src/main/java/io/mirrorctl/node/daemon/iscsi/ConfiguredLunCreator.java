@@ -28,7 +28,7 @@ final class ConfiguredLunCreator {
     }
     LOG.log(
         Level.WARNING,
-        "these arrays do not become LUNs until they are in use: {0}",
+        "these arrays will be mapped as LUNs once they are running: {0}",
         String.join(", ", missing));
     Closeable luns = events.listen(event -> arrived(event, missing, wanted), env.io());
     for (String array : missing) {

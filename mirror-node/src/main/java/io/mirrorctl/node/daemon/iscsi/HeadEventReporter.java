@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.iscsi;
 
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.targets.HeadsStatus;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -20,7 +20,8 @@ final class HeadEventReporter {
   private static final System.Logger LOG = System.getLogger(HeadEventReporter.class.getName());
 
   /**
-   * How long an interlink outage must last before it is reported. Initiators do not notice shorter outages.
+   * How long an interlink outage must last before it is reported. Initiators do not notice shorter
+   * outages.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(2);
 
@@ -32,9 +33,7 @@ final class HeadEventReporter {
   /** The head to which the interlink has been reported as down, if any. */
   private Optional<String> reportedDown = Optional.empty();
 
-  /**
-   * The peer head that the interlink is expected to reach.
-   */
+  /** The peer head that the interlink is expected to reach. */
   private Optional<String> peer = Optional.empty();
 
   private Instant peerSince = Instant.MIN;
@@ -57,7 +56,8 @@ final class HeadEventReporter {
         String master = lun.master().get();
         String before = masters.put(lun.array(), master);
         if (before != null && !before.equals(master)) {
-          events.publish(Events.masterChanged(events.now(), lun.array(), master), LOG, Level.INFO);
+          events.publish(
+              NodeEventFactory.masterChanged(events.now(), lun.array(), master), LOG, Level.INFO);
         }
       }
     }
@@ -67,12 +67,13 @@ final class HeadEventReporter {
   }
 
   /**
-   * Reports each head that has no address of its own, unless the previous call already listed that head. The caller must periodically pass all heads that currently have no address of their own.
+   * Reports each head that has no address of its own, unless the previous call already listed that
+   * head. The caller must periodically pass all heads that currently have no address of their own.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {
       if (!withoutAddress.contains(node)) {
-        events.publish(Events.onePath(events.now(), node), LOG, Level.WARNING);
+        events.publish(NodeEventFactory.onePath(events.now(), node), LOG, Level.WARNING);
       }
     }
     withoutAddress = nodes;
@@ -94,7 +95,7 @@ final class HeadEventReporter {
     if (link.state().equals("up")) {
       if (reportedDown.isPresent()) { // The peer may be a different head by now.
         String node = other.orElse(reportedDown.get());
-        events.publish(Events.interlinkUp(now, node), LOG, Level.INFO);
+        events.publish(NodeEventFactory.interlinkUp(now, node), LOG, Level.INFO);
       }
       reportedDown = Optional.empty();
     } else if (reportedDown.isEmpty()
@@ -103,7 +104,7 @@ final class HeadEventReporter {
         && peerSince.plus(GRACE_PERIOD).isBefore(now)) {
       reportedDown = other;
       events.publish(
-          Events.interlinkDown(
+          NodeEventFactory.interlinkDown(
               now, other.get(), link.reason().orElse("the connection cannot be established")),
           LOG,
           Level.WARNING);

@@ -10,13 +10,17 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The logic that decides when the active head hands its failover targets to a standby head after losing an array. A standby head holds a shared lock while it runs every array that those targets need. The active head steps down only if a standby head holds that lock. An array that no head can reach therefore does not disrupt the other LUNs.
+ * The logic that decides when the active head hands its failover targets to a standby head after
+ * losing an array. A standby head holds a shared lock while it runs every array that those targets
+ * need. The active head steps down only if a standby head holds that lock. An array that no head
+ * can reach therefore does not disrupt the other LUNs.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */
 final class HeadHandover {
   /**
-   * How long an array must be missing before a failover, so that merely restarting the array does not cause one.
+   * How long an array must be missing before a failover, so that merely restarting the array does
+   * not cause one.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(3);
 
@@ -42,6 +46,7 @@ final class HeadHandover {
 
   /**
    * Returns whether this active head has to step down. Called periodically.
+   *
    * @param ready whether this head runs the arrays of all its LUNs
    */
   boolean isDue(boolean ready) {

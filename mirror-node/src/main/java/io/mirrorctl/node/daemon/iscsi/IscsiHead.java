@@ -9,15 +9,15 @@ import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
-import io.mirrorctl.ha.HeadGates;
+import io.mirrorctl.ha.ClusterLunGateManager;
 import io.mirrorctl.ha.link.LinkConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.targets.HeadLink;
-import io.mirrorctl.node.targets.JointTargets;
-import io.mirrorctl.node.targets.NodeTargets;
-import io.mirrorctl.node.targets.SharedTargets;
+import io.mirrorctl.node.targets.ClusterTargetStore;
+import io.mirrorctl.node.targets.HeadInterlink;
+import io.mirrorctl.node.targets.MultiHeadTargetService;
+import io.mirrorctl.node.targets.NodeTargetManager;
 import io.mirrorctl.node.targets.TargetConfigApplier;
 import java.io.Closeable;
 import java.io.IOException;
@@ -38,7 +38,11 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that serves the cluster's iSCSI targets on this node. Targets that have a mode are served jointly with the other nodes. The node serves targets without a mode only while it holds the lock {@code head}, and stands by otherwise. Another node acquires that lock when this node has released it or can no longer write. This node can no longer write once it is out of the cluster, its lease has expired, and it has been fenced if fencing is required.
+ * The component that serves the cluster's iSCSI targets on this node. Targets that have a mode are
+ * served jointly with the other nodes. The node serves targets without a mode only while it holds
+ * the lock {@code head}, and stands by otherwise. Another node acquires that lock when this node
+ * has released it or can no longer write. This node can no longer write once it is out of the
+ * cluster, its lease has expired, and it has been fenced if fencing is required.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -46,7 +50,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiHead.class.getName());
 
   /**
-   * How long to wait for missing arrays. After this time, the LUNs of missing arrays are reported as not ready or are left to other heads.
+   * How long to wait for missing arrays. After this time, the LUNs of missing arrays are reported
+   * as not ready or are left to other heads.
    */
   private static final Duration ARRAY_WAIT_TIMEOUT = Duration.ofSeconds(30);
 
@@ -54,7 +59,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(3);
 
   private final String name;
-  private final NodeTargets targets;
+  private final NodeTargetManager targets;
   private final Portals portals;
   private final TargetConfigApplier wanted;
   private final Optional<LinkConfig> interlink;
@@ -72,7 +77,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
    */
   IscsiHead(
       String name,
-      NodeTargets targets,
+      NodeTargetManager targets,
       Portals portals,
       TargetConfigApplier wanted,
       Optional<LinkConfig> interlink,
@@ -96,14 +101,14 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
    * @throws IOException if this node has to serve but cannot
    */
   void begin(ClusterNode node, BooleanSupplier unwanted) throws IOException {
-    var shared = new SharedTargets(node.lockspaces());
+    var shared = new ClusterTargetStore(node.lockspaces());
     wanted.compareWithOtherHeads(shared);
     Term first = new Term(node);
     begin(first);
     try {
       while (!first.isDecided()) {
         if (unwanted.getAsBoolean()) {
-          throw new InterruptedIOException("node %s was told to stop".formatted(name));
+          throw new InterruptedIOException("node %s was asked to stop".formatted(name));
         }
       }
     } catch (ExecutionException e) {
@@ -163,9 +168,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
     /** Completes when this term must end. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
-    /**
-     * Completes when it is known which node serves the targets without a mode.
-     */
+    /** Completes when it is known which node serves the targets without a mode. */
     private final CompletableFuture<Void> decided = new CompletableFuture<>();
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
@@ -181,7 +184,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
     }
 
     /**
-     * Returns whether it is known which node serves the targets without a mode. Waits briefly for that decision.
+     * Returns whether it is known which node serves the targets without a mode. Waits briefly for
+     * that decision.
      */
     boolean isDecided() throws ExecutionException, InterruptedException {
       try {
@@ -194,7 +198,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
 
     void run() {
       try {
-        HeadGates gates = HeadGates.join(node.lockspaces(), node.membership(), Map.of());
+        ClusterLunGateManager gates =
+            ClusterLunGateManager.join(node.lockspaces(), node.membership(), Map.of());
         var joint = CompletableFuture.runAsync(() -> serveJointly(gates), env::ioWhenPossible);
         try {
           jointBegun.join();
@@ -235,7 +240,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
     }
 
     /**
-     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not ready as broken, but do not treat it as broken while the portal is closed.
+     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not
+     * ready as broken, but do not treat it as broken while the portal is closed.
      */
     private void awaitArrays(BooleanSupplier done) {
       long until = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
@@ -246,7 +252,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
 
     // Targets with a mode
 
-    private void serveJointly(HeadGates gates) {
+    private void serveJointly(ClusterLunGateManager gates) {
       try {
         boolean isOver = over.isDone();
         while (!isOver) {
@@ -260,7 +266,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
       }
     }
 
-    private void tryJointly(HeadGates gates) {
+    private void tryJointly(ClusterLunGateManager gates) {
       String trouble = "node %s cannot serve targets together with other nodes now".formatted(name);
       try {
         serveWithOthers(gates);
@@ -275,16 +281,16 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
       }
     }
 
-    private void serveWithOthers(HeadGates gates) throws IOException {
+    private void serveWithOthers(ClusterLunGateManager gates) throws IOException {
       busy.add(Portals.Side.JOINT);
       try {
-        JointTargets joint =
+        MultiHeadTargetService joint =
             targets.join(
                 gates,
-                new SharedTargets(node.lockspaces()),
+                new ClusterTargetStore(node.lockspaces()),
                 node.self().node(),
                 new PortalAccess(portals, Portals.Side.JOINT),
-                new HeadLink.Setup(
+                new HeadInterlink.Setup(
                     interlink,
                     node.ensemble(),
                     node.settings().heartbeat().sessionTimeout(),
@@ -305,7 +311,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
 
     // Targets without a mode
 
-    private void serveWithFailover(HeadGates gates) throws IOException {
+    private void serveWithFailover(ClusterLunGateManager gates) throws IOException {
       Lock lock = gates.lockspace().lock("head");
       var handover = new HeadHandover(gates.lockspace(), env);
       LockOutcome first =
@@ -375,8 +381,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
      * Serves the targets without a mode. Returns when this node may no longer be the head and no
      * initiator request is in flight.
      */
-    private void serveAlone(HeadGates gates, HeadHandover handover) throws IOException {
-      var shared = new SharedTargets(node.lockspaces());
+    private void serveAlone(ClusterLunGateManager gates, HeadHandover handover) throws IOException {
+      var shared = new ClusterTargetStore(node.lockspaces());
       var door = new PortalAccess(portals, Portals.Side.SINGLE);
       try (Closer inReverse = Closer.create()) {
         busy.add(Portals.Side.SINGLE);
@@ -427,7 +433,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
   }
 
   private record PortalAccess(Portals portals, Portals.Side side)
-      implements NodeTargets.PortalControl {
+      implements NodeTargetManager.PortalControl {
     @Override
     public void open(Consumer<List<Endpoint>> shows) throws IOException {
       portals.open(side, shows);

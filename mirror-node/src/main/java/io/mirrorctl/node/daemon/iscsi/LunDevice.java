@@ -5,9 +5,9 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.arrays.LongLivedArrayDevice;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.RestartTolerantArrayDevice;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
@@ -16,9 +16,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The block device through which a LUN accesses an array of this node. See {@link
- * io.mirrorctl.node.targets.LunArrays}.
+ * io.mirrorctl.node.targets.LunArrayProvider}.
  */
-final class LunDevice extends LongLivedArrayDevice {
+final class LunDevice extends RestartTolerantArrayDevice {
   /** The block sizes that are reported until the array has been found. */
   private static final BlockSizes DEFAULT_BLOCK_SIZES = new BlockSizes(512, 4096, 32 << 20);
 
@@ -28,9 +28,9 @@ final class LunDevice extends LongLivedArrayDevice {
    */
   private static final long DISK_WAIT_MILLIS = 30_000;
 
-  private final NodeArrays arrays;
-  private final Predicate<NodeArray> isFit;
-  private final Predicate<NodeArray> isWhole;
+  private final RunningArrayRegistry arrays;
+  private final Predicate<RunningArray> isFit;
+  private final Predicate<RunningArray> isWhole;
   private final Runnable end;
   private final UUID uuid;
   private final String name;
@@ -38,20 +38,23 @@ final class LunDevice extends LongLivedArrayDevice {
   private final long sinceMillis;
 
   /** The array that is in use now or was used last. */
-  private volatile @Nullable NodeArray last;
+  private volatile @Nullable RunningArray last;
 
   private volatile boolean closed;
 
   /**
-   * Creates the device. Both predicates are evaluated before an array is used, and not again while the array remains in use.
+   * Creates the device. Both predicates are evaluated before an array is used, and not again while
+   * the array remains in use.
+   *
    * @param isFit whether the LUN may use an array
-   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is temporary
+   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is
+   *     temporary
    * @param end called when this device is closed
    */
   LunDevice(
-      NodeArrays arrays,
-      Predicate<NodeArray> isFit,
-      Predicate<NodeArray> isWhole,
+      RunningArrayRegistry arrays,
+      Predicate<RunningArray> isFit,
+      Predicate<RunningArray> isWhole,
       Runnable end,
       UUID uuid,
       String name,
@@ -66,26 +69,26 @@ final class LunDevice extends LongLivedArrayDevice {
     this.sinceMillis = env.millis();
   }
 
-  private Optional<NodeArray> now() {
+  private Optional<RunningArray> now() {
     if (closed) {
       return Optional.empty();
     }
-    NodeArray known = last;
+    RunningArray known = last;
     if (known != null && !known.isOver()) {
       return Optional.of(known);
     }
-    Optional<NodeArray> found = found().filter(isWhole);
+    Optional<RunningArray> found = found().filter(isWhole);
     found.ifPresent(array -> last = array);
     return found;
   }
 
-  private Optional<NodeArray> found() {
+  private Optional<RunningArray> found() {
     return closed ? Optional.empty() : arrays.find(uuid).filter(isFit).findFirst();
   }
 
   @Override
-  protected NodeArray array() throws DeviceException {
-    Optional<NodeArray> now = now();
+  protected RunningArray array() throws DeviceException {
+    Optional<RunningArray> now = now();
     if (now.isPresent()) {
       return now.get();
     }
@@ -99,7 +102,7 @@ final class LunDevice extends LongLivedArrayDevice {
 
   @Override
   public String name() {
-    NodeArray known = last;
+    RunningArray known = last;
     return known == null ? name : known.name();
   }
 
@@ -110,7 +113,7 @@ final class LunDevice extends LongLivedArrayDevice {
 
   @Override
   public BlockSizes blockSizes() {
-    NodeArray known = last;
+    RunningArray known = last;
     return known == null ? DEFAULT_BLOCK_SIZES : known.clients().blockSizes();
   }
 

@@ -7,7 +7,7 @@ import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.targets.NodeTargets;
+import io.mirrorctl.node.targets.NodeTargetManager;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.EnumSet;
@@ -18,19 +18,20 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI portals of a node. While the portals are open, initiators can log in to the node's targets.
+ * The iSCSI portals of a node. While the portals are open, initiators can log in to the node's
+ * targets.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class Portals implements Closeable {
   private final TargetConfig config;
   private final List<AddressRange> allowed;
-  private final NodeTargets targets;
+  private final NodeTargetManager targets;
   private final Env env;
   private final Set<Side> open = EnumSet.noneOf(Side.class);
   private volatile @Nullable IscsiServer server;
 
-  Portals(TargetConfig config, List<AddressRange> allowed, NodeTargets targets, Env env) {
+  Portals(TargetConfig config, List<AddressRange> allowed, NodeTargetManager targets, Env env) {
     this.config = config;
     this.allowed = allowed;
     this.targets = targets;
@@ -47,7 +48,10 @@ final class Portals implements Closeable {
 
   /**
    * Starts accepting initiators.
-   * @param shows a callback that advertises the targets at the given addresses. The callback runs before the first initiator connects, because an initiator that finds no target may stop retrying permanently.
+   *
+   * @param shows a callback that advertises the targets at the given addresses. The callback runs
+   *     before the first initiator connects, because an initiator that finds no target may stop
+   *     retrying permanently.
    */
   synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
     IscsiServer now = server;
@@ -67,7 +71,9 @@ final class Portals implements Closeable {
   }
 
   /**
-   * Stops accepting initiators for one kind of target. If the portals are no longer needed, commands in flight are completed and all initiators are disconnected. If the other kind of target still needs the portals, the sessions continue, and the caller must end them.
+   * Stops accepting initiators for one kind of target. If the portals are no longer needed,
+   * commands in flight are completed and all initiators are disconnected. If the other kind of
+   * target still needs the portals, the sessions continue, and the caller must end them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {

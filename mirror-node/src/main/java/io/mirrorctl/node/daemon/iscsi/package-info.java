@@ -1,5 +1,5 @@
 /**
- * Connects a node's arrays to its iSCSI targets. {@link NodeIscsi} is the entry point. In a
+ * Connects a node's arrays to its iSCSI targets. {@link IscsiFrontEnd} is the entry point. In a
  * cluster, {@code IscsiHead} serves the targets, either as the single active node or jointly with
  * other nodes.
  *

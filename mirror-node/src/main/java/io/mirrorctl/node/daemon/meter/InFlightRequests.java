@@ -6,7 +6,11 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A tracker for the number of requests in flight and the age of the oldest one. Requests are grouped by start time into two generations, so that a request costs two counter updates and no lock. A new generation begins only when all requests of the older generation have completed. Any request of the older generation started before the newer generation began, which gives a lower bound on its age.
+ * A tracker for the number of requests in flight and the age of the oldest one. Requests are
+ * grouped by start time into two generations, so that a request costs two counter updates and no
+ * lock. A new generation begins only when all requests of the older generation have completed. Any
+ * request of the older generation started before the newer generation began, which gives a lower
+ * bound on its age.
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -16,25 +16,26 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A block device wrapper that counts and times requests. The wrapper forwards requests unchanged, without taking a lock.
+ * A block device wrapper that counts and times requests. The wrapper forwards requests unchanged,
+ * without taking a lock.
  */
 public class MeteredDevice implements BlockDevice {
   private final BlockDevice device;
   private final Ticker ticker;
   private final InFlightRequests inFlight;
-  private final Latencies reads = new Latencies();
+  private final LatencyHistogram reads = new LatencyHistogram();
   private final LongAdder readBytes = new LongAdder();
-  private final Latencies writes = new Latencies();
+  private final LatencyHistogram writes = new LatencyHistogram();
   private final LongAdder writtenBytes = new LongAdder();
-  private final Latencies flushes = new Latencies();
+  private final LatencyHistogram flushes = new LatencyHistogram();
   private final LongAdder failures = new LongAdder();
-  private final RequestFailures causes;
+  private final RequestFailureTracker causes;
 
   public MeteredDevice(BlockDevice device, Ticker ticker) {
     this.device = device;
     this.ticker = ticker;
     this.inFlight = new InFlightRequests(ticker);
-    this.causes = new RequestFailures(device, reads, ticker);
+    this.causes = new RequestFailureTracker(device, reads, ticker);
   }
 
   /**
@@ -58,13 +59,13 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /** Returns the latencies of the successful requests, by kind of request. */
-  public final ImmutableMap<String, Latencies.Counts> latencies() {
+  public final ImmutableMap<String, LatencyHistogram.Counts> latencies() {
     return ImmutableMap.of(
         "read", reads.counts(), "write", writes.counts(), "flush", flushes.counts());
   }
 
   /** Returns the causes of recent failures. */
-  public final RequestFailures failures() {
+  public final RequestFailureTracker failures() {
     return causes;
   }
 
@@ -130,13 +131,13 @@ public class MeteredDevice implements BlockDevice {
 
   /** A transfer in flight. */
   private final class Counted extends Transfer.Forwarded {
-    private final Latencies times;
+    private final LatencyHistogram times;
     private final LongAdder sum;
     private final int bytes;
     private final int generation = inFlight.begin();
     private final long began = ticker.read();
 
-    Counted(Transfer passed, Latencies times, LongAdder sum, int bytes) {
+    Counted(Transfer passed, LatencyHistogram times, LongAdder sum, int bytes) {
       super(passed);
       this.times = times;
       this.sum = sum;
@@ -172,7 +173,8 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /**
-   * Performs the update. The update is counted as a write if it changed the data, and as a read otherwise.
+   * Performs the update. The update is counted as a write if it changed the data, and as a read
+   * otherwise.
    */
   @Override
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
@@ -229,7 +231,7 @@ public class MeteredDevice implements BlockDevice {
     void run() throws IOException;
   }
 
-  private void count(Latencies times, LongAdder sum, long bytes, Request request)
+  private void count(LatencyHistogram times, LongAdder sum, long bytes, Request request)
       throws IOException {
     int generation = inFlight.begin();
     long began = ticker.read();
@@ -246,7 +248,7 @@ public class MeteredDevice implements BlockDevice {
   }
 
   private void ended(
-      int generation, long began, boolean done, Latencies times, LongAdder sum, long bytes) {
+      int generation, long began, boolean done, LatencyHistogram times, LongAdder sum, long bytes) {
     inFlight.end(generation);
     if (done) {
       times.add(ticker.read() - began);

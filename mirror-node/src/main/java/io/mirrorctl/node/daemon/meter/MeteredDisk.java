@@ -3,9 +3,9 @@ package io.mirrorctl.node.daemon.meter;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.FencingDevice;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.ShutdownListener;
-import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
@@ -14,9 +14,10 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A wrapper that counts and times the requests of a member disk. The wrapper has the same capabilities as the underlying disk.
+ * A wrapper that counts and times the requests of a member disk. The wrapper has the same
+ * capabilities as the underlying disk.
  */
-public final class MeteredDisk extends MeteredDevice implements VolatileDevice, FencingDevice {
+public final class MeteredDisk extends MeteredDevice implements VolatileCacheDevice, FencingDevice {
   private final Consumer<MeteredDisk> closed;
   private final Ticker ticker;
   private volatile OptionalLong shutdownNanos = OptionalLong.empty();
@@ -44,41 +45,41 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
 
   @Override
   public boolean isConnected() {
-    return !(device() instanceof VolatileDevice disk) || disk.isConnected();
+    return !(device() instanceof VolatileCacheDevice disk) || disk.isConnected();
   }
 
   @Override
   public void cancelRetryExtension() {
-    if (device() instanceof VolatileDevice disk) {
+    if (device() instanceof VolatileCacheDevice disk) {
       disk.cancelRetryExtension();
     }
   }
 
   @Override
   public boolean isInDoubt() {
-    return device() instanceof VolatileDevice disk && disk.isInDoubt();
+    return device() instanceof VolatileCacheDevice disk && disk.isInDoubt();
   }
 
   @Override
   public boolean isRemote() {
-    return device() instanceof VolatileDevice disk && disk.isRemote();
+    return device() instanceof VolatileCacheDevice disk && disk.isRemote();
   }
 
   @Override
-  public Optional<RemoteSessions> sessions() {
-    return device() instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
+  public Optional<LostSessionRecovery> sessions() {
+    return device() instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
   }
 
   @Override
   public void setAdmission(Admission admission) {
-    if (device() instanceof VolatileDevice disk) {
+    if (device() instanceof VolatileCacheDevice disk) {
       disk.setAdmission(admission);
     }
   }
 
   @Override
   public void onShutdown(ShutdownListener listener) {
-    if (device() instanceof VolatileDevice disk) {
+    if (device() instanceof VolatileCacheDevice disk) {
       disk.onShutdown(
           new ShutdownListener() {
             @Override
@@ -97,7 +98,7 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
 
   @Override
   public void acknowledgeLoss() {
-    if (device() instanceof VolatileDevice disk) {
+    if (device() instanceof VolatileCacheDevice disk) {
       disk.acknowledgeLoss();
     }
   }

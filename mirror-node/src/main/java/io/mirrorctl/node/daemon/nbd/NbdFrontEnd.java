@@ -12,8 +12,8 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.arrays.FrontEnd;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -29,17 +29,17 @@ import java.util.function.IntFunction;
  *
  * <p>Threading: safe to call from any thread.
  */
-public final class NbdFrontEnd implements FrontEnd {
+public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final NodeConfig config;
   private final Optional<Path> controlSocket;
-  private final Function<NodeArray, AttachLock> attachLocks;
+  private final Function<RunningArray, AttachLock> attachLocks;
   private final IntFunction<String> nodeNames;
   private final Consumer<List<Endpoint>> whenServing;
   private final Env env;
   private final NbdExports exports = new NbdExports();
-  private final LunClaims claims = new LunClaims(exports);
+  private final LunWriteProtection claims = new LunWriteProtection(exports);
   private final List<NbdServer> servers = new CopyOnWriteArrayList<>();
-  private final PrivateExport privateExport = new PrivateExport();
+  private final LocalNbdSocket privateExport = new LocalNbdSocket();
 
   /**
    * Creates the front end.
@@ -53,7 +53,7 @@ public final class NbdFrontEnd implements FrontEnd {
   public NbdFrontEnd(
       NodeConfig config,
       Optional<Path> controlSocket,
-      Function<NodeArray, AttachLock> attachLocks,
+      Function<RunningArray, AttachLock> attachLocks,
       IntFunction<String> nodeNames,
       Consumer<List<Endpoint>> whenServing,
       Env env) {
@@ -66,7 +66,7 @@ public final class NbdFrontEnd implements FrontEnd {
   }
 
   /** Returns the record of the arrays that NBD clients may only read. */
-  public LunClaims claims() {
+  public LunWriteProtection claims() {
     return claims;
   }
 
@@ -107,13 +107,15 @@ public final class NbdFrontEnd implements FrontEnd {
   }
 
   @Override
-  public void offer(NodeArray array) {
+  public void offer(RunningArray array) {
     claims.export(
         array.uuid(),
         array.name(),
         array.clients(),
         attachLocks.apply(array),
-        array.shared().map(shared -> new SharedUsersLock(shared.lockspace(), nodeNames, env)));
+        array
+            .shared()
+            .map(shared -> new NbdIscsiExclusionLock(shared.lockspace(), nodeNames, env)));
   }
 
   @Override
@@ -126,22 +128,25 @@ public final class NbdFrontEnd implements FrontEnd {
    * not written yet.
    */
   @Override
-  public void checkUnused(NodeArray array) throws IOException {
+  public void checkUnused(RunningArray array) throws IOException {
     String name = array.name();
     exports.awaitLeaving(name);
     Optional<String> host = exports.connectedHost(name, env);
     if (host.isPresent() && !isInUseElsewhere(array)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("%1$s is not stopped: %2$s has it attached, and a file system on that host" + " would hang; first run on %2$s: mirrorctl detach %1$s. If %2$s is dead, try" + " again in 10 s")
+          ("%1$s is not stopped: %2$s has it attached, and a file system on that host"
+                  + " would hang; first run on %2$s: mirrorctl detach %1$s. If %2$s is dead, try"
+                  + " again in 10 s")
               .formatted(name, host.get()));
     }
   }
 
   /**
-   * Returns whether another node has the array in use. This method refreshes the cluster view first, because the other node may just have stopped the array too.
+   * Returns whether another node has the array in use. This method refreshes the cluster view
+   * first, because the other node may just have stopped the array too.
    */
-  private static boolean isInUseElsewhere(NodeArray array) throws IOException {
+  private static boolean isInUseElsewhere(RunningArray array) throws IOException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.filter(ClusterArray::isInUseElsewhere).isEmpty()) {
       return false;

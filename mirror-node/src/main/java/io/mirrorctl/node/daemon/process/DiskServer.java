@@ -7,17 +7,17 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.nbd.server.DiskFencingEnforcer;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.nbd.server.NodeFences;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.status.DiskMetrics;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
-import io.mirrorctl.node.daemon.status.ServedDisk;
+import io.mirrorctl.node.daemon.status.MonitoredDiskExport;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -48,7 +48,7 @@ public final class DiskServer implements Closeable {
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(5);
 
   private final Config config;
-  private final ServedDisk disk;
+  private final MonitoredDiskExport disk;
   private final boolean direct;
   private final NbdServer server;
 
@@ -64,10 +64,12 @@ public final class DiskServer implements Closeable {
 
   /**
    * The configuration of a disk server.
+   *
    * @param disk the absolute path of the disk
-   * @param export the name of the export; a client that requests the empty name gets this export too
+   * @param export the name of the export; a client that requests the empty name gets this export
+   *     too
    * @param state the file in which the list of fenced nodes is stored
-   * @param anonymousWriters see {@link NodeFences#load}
+   * @param anonymousWriters see {@link DiskFencingEnforcer#load}
    * @param force whether to serve a disk that holds data and is not a member of an array
    * @param http the address at which the server reports its status, if any
    */
@@ -82,7 +84,7 @@ public final class DiskServer implements Closeable {
 
   private DiskServer(
       Config config,
-      ServedDisk disk,
+      MonitoredDiskExport disk,
       boolean direct,
       NbdServer server,
       LockFile stateLock,
@@ -103,7 +105,7 @@ public final class DiskServer implements Closeable {
    */
   public static DiskServer start(Config config, Env env) throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
-    var metered = new ServedDisk(disk, config.state(), config.nbd().tls(), env);
+    var metered = new MonitoredDiskExport(disk, config.state(), config.nbd().tls(), env);
     var metrics = new DiskMetrics(metered, env);
     LockFile lock = null;
     HttpEndpoint http = null;
@@ -121,8 +123,8 @@ public final class DiskServer implements Closeable {
                   new IOException(
                       "%s: another disk server uses this state file; give each server its own with --state"
                           .formatted(config.state())));
-      NodeFences fences =
-          NodeFences.load(
+      DiskFencingEnforcer fences =
+          DiskFencingEnforcer.load(
               config.state(),
               storage(config.disk(), env),
               config.anonymousWriters(),
@@ -142,7 +144,7 @@ public final class DiskServer implements Closeable {
       if (http != null) {
         http.close();
       }
-      OpenDisks.closeAfter(metered, e);
+      OpenDiskSet.closeAfter(metered, e);
       if (lock != null) {
         lock.close();
       }
@@ -151,7 +153,7 @@ public final class DiskServer implements Closeable {
   }
 
   private static void checkMemberOrEmpty(FileDevice disk) throws IOException {
-    Optional<String> foreign = ForeignData.findBesideArrays(disk);
+    Optional<String> foreign = ExistingDataDetector.findBesideArrays(disk);
     if (foreign.isPresent()) {
       throw ArrayException.refused(
           ("%s holds %s, and nodes would treat it as a raw disk; serve an empty disk, or"
@@ -162,7 +164,9 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Returns an ID for the storage that changes only if the disk is replaced or the host reboots. While the ID is unchanged, no acknowledged write has been lost: even after the server is killed, each such write is on the disk or in the kernel's cache.
+   * Returns an ID for the storage that changes only if the disk is replaced or the host reboots.
+   * While the ID is unchanged, no acknowledged write has been lost: even after the server is
+   * killed, each such write is on the disk or in the kernel's cache.
    */
   private static UUID storage(Path disk, Env env) throws IOException {
     String boot;
@@ -218,7 +222,9 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Announces the shutdown to the nodes, so that they stop using the disk before {@link #close} and their clients do not stall.
+   * Announces the shutdown to the nodes, so that they stop using the disk before {@link #close} and
+   * their clients do not stall.
+   *
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */
   public void announceShutdown(Duration rebuildTimeout) {

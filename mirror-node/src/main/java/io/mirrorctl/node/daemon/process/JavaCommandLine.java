@@ -8,14 +8,17 @@ import java.util.Map;
 import java.util.regex.Pattern;
 
 /**
- * A builder for the command line that starts another {@code mirrorctl} process with the same Java runtime and class path as this process.
+ * A builder for the command line that starts another {@code mirrorctl} process with the same Java
+ * runtime and class path as this process.
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */
   public static final String SERIAL = "-XX:+UseSerialGC";
 
   /**
-   * The JVM options for a process that retains at most 32 MiB of write data. All other objects become garbage when their request ends, so a small young generation works as well as a large one.
+   * The JVM options for a process that retains at most 32 MiB of write data. All other objects
+   * become garbage when their request ends, so a small young generation works as well as a large
+   * one.
    */
   public static final ImmutableList<String> SMALL_HEAP_OPTIONS =
       ImmutableList.of(

@@ -20,34 +20,34 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
-import io.mirrorctl.node.daemon.arrays.DegradedStarts;
-import io.mirrorctl.node.daemon.arrays.FrontEnd;
-import io.mirrorctl.node.daemon.arrays.LongLivedArrayDevice;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
+import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
+import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
-import io.mirrorctl.node.daemon.arrays.ReturningDisks;
-import io.mirrorctl.node.daemon.arrays.SavedCopies;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.RestartTolerantArrayDevice;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.commands.NodeService;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
-import io.mirrorctl.node.daemon.disks.Disks;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.ScanDecision;
 import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
-import io.mirrorctl.node.daemon.inventory.NodeDirectory;
+import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
@@ -63,9 +63,12 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its cluster. It exports the arrays over NBD, and executes the commands that arrive over the control socket.
+ * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its
+ * cluster. It exports the arrays over NBD, and executes the commands that arrive over the control
+ * socket.
  *
- * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has acquired.
+ * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has
+ * acquired.
  */
 public final class Node implements Closeable {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
@@ -76,14 +79,14 @@ public final class Node implements Closeable {
   private final Optional<ClusterMembership> membership;
   private final EventFeed events;
   private final Env env;
-  private final Disks disks;
+  private final DiskOpener disks;
 
-  private final NodeArrays arrays;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final RememberedArrays remembered;
-  private final NodeDirectory directory;
+  private final NodeAddressRegistry directory;
   private final NbdFrontEnd nbd;
-  private final NodeIscsi iscsi;
+  private final IscsiFrontEnd iscsi;
   private final WaitInspector insight;
   private final NodeHealth health;
   private final NodeStatus status;
@@ -91,9 +94,7 @@ public final class Node implements Closeable {
   private final Optional<ControlServer> control;
   private boolean closed;
 
-  /**
-   * Creates the node's components in dependency order.
-   */
+  /** Creates the node's components in dependency order. */
   Node(
       NodeConfig config,
       Optional<ControlSocket> socket,
@@ -107,12 +108,12 @@ public final class Node implements Closeable {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    this.disks = new Disks(config.diskTls(), "node " + config.name());
+    this.disks = new DiskOpener(config.diskTls(), "node " + config.name());
     var search = new DiskSearch(config.scan().disks(), disks, env);
     var startup = new StartupArrays(config.arrays(), config.scan());
     var last = new LastKnownDisks(config.scan().last());
     var catalog = new DiskCatalog(search, startup, last, DeviceNames.HOST::all);
-    var announcements = new AnnouncedDisks(disks, search, events, env);
+    var announcements = new AnnouncedDiskLocator(disks, search, events, env);
     var starter =
         new ArrayStarter(
             config.name(),
@@ -120,12 +121,12 @@ public final class Node implements Closeable {
             disks,
             membership,
             announcements,
-            new DegradedStarts(config.scan(), membership, env),
+            new DegradedStartPolicy(config.scan(), membership, env),
             env);
     var next = new RestartStateRecorder(startup, last, events, env);
-    this.arrays = new NodeArrays(starter, catalog, next, events, env);
-    arrays.beforeUse(array -> SavedCopies.attach(config, array));
-    arrays.beforeUse(new ReturningDisks(config, arrays, disks, search, env)::watch);
+    this.arrays = new RunningArrayRegistry(starter, catalog, next, events, env);
+    arrays.beforeUse(array -> DiscardedDataFileStore.attach(config, array));
+    arrays.beforeUse(new AutomaticReAddStarter(config, arrays, disks, search, env)::watch);
     var looker =
         new ScanDecision.ScanningNode(membership.map(ClusterMembership::cluster), HostName.local());
     this.scans = new ArrayScanner(config.name(), config.scan(), catalog, looker, arrays, env);
@@ -138,14 +139,14 @@ public final class Node implements Closeable {
             search,
             array -> ask(new NodeRequest.Stop(array)),
             env);
-    this.directory = new NodeDirectory(config, membership);
+    this.directory = new NodeAddressRegistry(config, membership);
     this.nbd =
         new NbdFrontEnd(
             config, socket(), next::attachLock, starter::nameOf, directory::publish, env);
-    this.iscsi = new NodeIscsi(config, arrays, nbd.claims(), membership, events, env);
+    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.claims(), membership, events, env);
     arrays.offerThrough(nbd);
     arrays.offerThrough(iscsi);
-    var slots = new SlotNames(config.name(), membership);
+    var slots = new SlotOwnerLookup(config.name(), membership);
     this.insight = new WaitInspector(slots, arrays, scans, announcements, env);
     this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
     this.status =
@@ -175,19 +176,24 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the start to be cancelled. A cancelled start assembles no further arrays and fails. If the node loses its session or is ejected during startup, the start is retried, unless the previous attempt could not be cleaned up completely. The start fails if the node is not in its cluster after two minutes.
-   * @param unwanted returns whether the start is cancelled; polled before each array and while the node waits to join its cluster
+   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the start to be cancelled. A
+   * cancelled start assembles no further arrays and fails. If the node loses its session or is
+   * ejected during startup, the start is retried, unless the previous attempt could not be cleaned
+   * up completely. The start fails if the node is not in its cluster after two minutes.
+   *
+   * @param unwanted returns whether the start is cancelled; polled before each array and while the
+   *     node waits to join its cluster
    */
   public static Node start(NodeConfig config, Env env, BooleanSupplier unwanted)
       throws IOException, InterruptedException {
-    NodeIscsi.check(config);
+    IscsiFrontEnd.check(config);
     TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
     return new NodeStarter(config, env, unwanted).run();
   }
 
   void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
-    for (FrontEnd frontEnd : arrays.frontEnds()) {
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.load();
     }
     for (NodeRequest.Assemble array : config.arrays()) {
@@ -196,11 +202,11 @@ public final class Node implements Closeable {
     }
     scans.begin(unwanted);
     remembered.start(unwanted);
-    for (FrontEnd frontEnd : arrays.frontEnds()) {
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.configure();
     }
     checkNotCancelled(unwanted);
-    for (FrontEnd frontEnd : arrays.frontEnds()) {
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.serve(unwanted);
     }
     membership.ifPresent(in -> in.startAutoRejoin(iscsi.tenantsAround(arrays)));
@@ -256,7 +262,7 @@ public final class Node implements Closeable {
    *     says which
    */
   public void create(NewArray wanted) throws IOException {
-    NewArray named = wanted.withNames(Disks::name);
+    NewArray named = wanted.withNames(DiskOpener::name);
     arrays.checkFree(named.name());
     try {
       createOnDisks(named);
@@ -274,12 +280,12 @@ public final class Node implements Closeable {
   /**
    * Creates an array for the node's cluster if it has one, and for its host otherwise.
    *
-   * @param wanted the array, with its disks given by their {@linkplain Disks#name names}
+   * @param wanted the array, with its disks given by their {@linkplain DiskOpener#name names}
    */
   private void createOnDisks(NewArray wanted) throws IOException {
     Optional<String> cluster =
         wanted.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
-    try (OpenDisks open = OpenDisks.toOverwrite(disks, wanted.allDisks())) {
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks, wanted.allDisks())) {
       if (cluster.isPresent() && !wanted.force()) {
         SharedDiskCheck.check(open.devices());
       }
@@ -292,15 +298,19 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Returns the block device of an array for programs in this process. Closing the device has no effect. Requests fail while the array is offline. After the array restarts, the next flush fails if earlier writes were not flushed.
+   * Returns the block device of an array for programs in this process. Closing the device has no
+   * effect. Requests fail while the array is offline. After the array restarts, the next flush
+   * fails if earlier writes were not flushed.
    */
   public BlockDevice device(String array) throws IOException {
-    return LongLivedArrayDevice.named(array, arrays);
+    return RestartTolerantArrayDevice.named(array, arrays);
   }
 
   /**
    * Calls a listener for each future event, in order and on a dedicated thread.
-   * @return a handle that unregisters the listener when it is closed; stopping the node also unregisters the listener
+   *
+   * @return a handle that unregisters the listener when it is closed; stopping the node also
+   *     unregisters the listener
    */
   public Closeable listen(Consumer<NodeEvent> listener) {
     return events.listen(listener, env.io());
@@ -347,13 +357,15 @@ public final class Node implements Closeable {
         .formatted(
             name(),
             socket().map(Path::toString).orElse(""),
-            arrays.frontEnds().stream().map(FrontEnd::readyWords).collect(joining()),
+            arrays.frontEnds().stream().map(ProtocolFrontEnd::readyWords).collect(joining()),
             httpAddress().map(address -> " http=" + address).orElse(""),
             membership.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
   }
 
   /**
-   * Stops the node. The node completes the requests of clients and initiators, stops the arrays and records the stop in their superblocks, leaves its cluster, and closes all components. If ZooKeeper is unreachable, the attempt to leave delays this method by at most about a minute.
+   * Stops the node. The node completes the requests of clients and initiators, stops the arrays and
+   * records the stop in their superblocks, leaves its cluster, and closes all components. If
+   * ZooKeeper is unreachable, the attempt to leave delays this method by at most about a minute.
    */
   @Override
   public synchronized void close() throws IOException {
@@ -370,7 +382,9 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Terminates the node without leaving its cluster. The other nodes and the disks of clustered arrays see the same effect as if the process had been killed. The node's I/O has ended when this method returns. Arrays that only this node uses are stopped.
+   * Terminates the node without leaving its cluster. The other nodes and the disks of clustered
+   * arrays see the same effect as if the process had been killed. The node's I/O has ended when
+   * this method returns. Arrays that only this node uses are stopped.
    */
   public synchronized void kill() {
     if (closed) {

@@ -13,7 +13,7 @@ import io.mirrorctl.node.cluster.MembershipLostException;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
 import java.io.IOException;
@@ -23,14 +23,16 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * The startup procedure of a node, which joins the cluster and begins serving. The procedure is retried if the node loses its membership during startup.
+ * The startup procedure of a node, which joins the cluster and begins serving. The procedure is
+ * retried if the node loses its membership during startup.
  */
 final class NodeStarter {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * The latest time after the start at which a retry may begin, in milliseconds. The last attempt joins the cluster or fails within another minute.
+   * The latest time after the start at which a retry may begin, in milliseconds. The last attempt
+   * joins the cluster or fails within another minute.
    */
   private static final long LAST_TRY_MILLIS = 60_000;
 
@@ -58,7 +60,7 @@ final class NodeStarter {
         if (unwanted.getAsBoolean() || env.millis() + pause.toMillis() > lastTry) {
           throw ended(failure);
         }
-        LOG.log(Level.WARNING, "{0}; node {1} starts again", failure.getMessage(), config.name());
+        LOG.log(Level.WARNING, "{0}; restarting node {1}", failure.getMessage(), config.name());
       }
       env.sleep(pause);
       pause = BACKOFF.after(pause);
@@ -106,7 +108,9 @@ final class NodeStarter {
 
   private void report(ClusterEvent event) {
     events.publish(
-        Events.of(events.now(), event), LOG, event.trouble() ? Level.WARNING : Level.INFO);
+        NodeEventFactory.of(events.now(), event),
+        LOG,
+        event.trouble() ? Level.WARNING : Level.INFO);
   }
 
   /**
@@ -120,7 +124,7 @@ final class NodeStarter {
       node.serve(unwanted);
       return node;
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
-      Optional<String> putOut = node.membership().flatMap(ClusterMembership::putOut);
+      Optional<String> putOut = node.membership().flatMap(ClusterMembership::expulsionReason);
       Optional<String> over = node.membership().flatMap(ClusterMembership::startupFailure);
       boolean mayTryAgain = closeAfter(node, e, putOut);
       if (over.isEmpty() || !(e instanceof IOException)) {
@@ -135,7 +139,8 @@ final class NodeStarter {
   }
 
   /**
-   * Closes the node after a startup failure. Returns true if the node had lost its membership and has been cleaned up completely.
+   * Closes the node after a startup failure. Returns true if the node had lost its membership and
+   * has been cleaned up completely.
    */
   private static boolean closeAfter(Node node, Throwable failure, Optional<String> putOut) {
     try (node) {

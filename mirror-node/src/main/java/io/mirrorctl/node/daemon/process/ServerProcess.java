@@ -23,7 +23,8 @@ public final class ServerProcess {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   /**
-   * The environment variables that the child process must not inherit. These variables configure the user's own server, or its connection to the service manager.
+   * The environment variables that the child process must not inherit. These variables configure
+   * the user's own server, or its connection to the service manager.
    */
   private static final List<String> EXCLUDED_VARIABLES =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");

@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.base.Throwables;
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import java.lang.System.Logger.Level;
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
@@ -22,7 +22,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
- * A notifier that reports this process's state to the service manager that started the process. The notifier uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no Unix datagram sockets, so this class calls the C library. A failure to notify the service manager is logged and otherwise ignored.
+ * A notifier that reports this process's state to the service manager that started the process. The
+ * notifier uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that
+ * {@code $NOTIFY_SOCKET} names. The JDK has no Unix datagram sockets, so this class calls the C
+ * library. A failure to notify the service manager is logged and otherwise ignored.
  *
  * <p>Threading: thread-safe.
  */
@@ -33,7 +36,8 @@ public final class SystemdNotifier {
   private static final int MAX_NAME_BYTES = 107;
 
   /**
-   * The message that moves the stop deadline to 150 seconds after the message is received. Repeated extensions do not add up.
+   * The message that moves the stop deadline to 150 seconds after the message is received. Repeated
+   * extensions do not add up.
    */
   private static final String EXTEND_TIMEOUT =
       "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);
@@ -78,7 +82,7 @@ public final class SystemdNotifier {
    * @param status a human-readable status
    */
   public void ready(String status) {
-    tell("READY=1\nSTATUS=" + PlainText.of(status));
+    notifySystemd("READY=1\nSTATUS=" + TerminalTextEscaper.of(status));
   }
 
   /**
@@ -91,18 +95,21 @@ public final class SystemdNotifier {
           env.repeat(
               "answer the service manager's watchdog",
               longest.dividedBy(3),
-              () -> tell("WATCHDOG=1"));
+              () -> notifySystemd("WATCHDOG=1"));
     });
   }
 
   /** Reports that this process is stopping, and extends the stop timeout once. */
   public void stopping() {
-    tell("STOPPING=1\n" + EXTEND_TIMEOUT);
+    notifySystemd("STOPPING=1\n" + EXTEND_TIMEOUT);
   }
 
   /**
-   * Extends the stop timeout periodically, until the returned future is cancelled. The service manager kills a process that does not repeat the extension; see {@code systemd.service(5)}.
-   * @param advancing returns whether the shutdown is making progress; checked before each extension, so that a hung process is still killed
+   * Extends the stop timeout periodically, until the returned future is cancelled. The service
+   * manager kills a process that does not repeat the extension; see {@code systemd.service(5)}.
+   *
+   * @param advancing returns whether the shutdown is making progress; checked before each
+   *     extension, so that a hung process is still killed
    */
   public Future<?> extendStopTimeout(Duration interval, BooleanSupplier advancing, Env env) {
     return env.repeat(
@@ -110,12 +117,12 @@ public final class SystemdNotifier {
         interval,
         () -> {
           if (advancing.getAsBoolean()) {
-            tell(EXTEND_TIMEOUT);
+            notifySystemd(EXTEND_TIMEOUT);
           }
         });
   }
 
-  private void tell(String text) {
+  private void notifySystemd(String text) {
     socket.ifPresent(name -> {
       if (!Datagram.send(name, text.getBytes(UTF_8))) {
         LOG.log(Level.WARNING, "cannot send {1} to the service manager at {0}", name, text);
@@ -178,7 +185,8 @@ public final class SystemdNotifier {
     }
 
     /**
-     * Builds the {@code sockaddr_un} for a socket name. No terminator follows the name, because the length of the address marks the end of an abstract name.
+     * Builds the {@code sockaddr_un} for a socket name. No terminator follows the name, because the
+     * length of the address marks the end of an abstract name.
      */
     private static MemorySegment address(Arena arena, byte[] path) {
       MemorySegment address = arena.allocate(Short.BYTES + path.length);

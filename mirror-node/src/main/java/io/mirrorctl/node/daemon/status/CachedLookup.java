@@ -63,7 +63,8 @@ final class CachedLookup<T> {
   }
 
   /**
-   * Returns an up-to-date result, starting a lookup if one is due. Returns empty if the lookup does not complete within the given time.
+   * Returns an up-to-date result, starting a lookup if one is due. Returns empty if the lookup does
+   * not complete within the given time.
    */
   Optional<T> fresh(long patienceMillis) {
     try {

@@ -18,11 +18,11 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
   /** The resolution with which the age of requests is measured. */
   private static final long SAMPLE_MILLIS = 500;
 
-  private final ServedDisk disk;
+  private final MonitoredDiskExport disk;
   private final Future<?> sampling;
   private volatile Optional<NbdServer> server = Optional.empty();
 
-  public DiskMetrics(ServedDisk disk, Env env) {
+  public DiskMetrics(MonitoredDiskExport disk, Env env) {
     this.disk = disk;
     this.sampling =
         env.timer()

@@ -14,7 +14,8 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One client connection of an {@link HttpEndpoint}. A connection carries one request and one response. The response may be a stream that lasts for as long as the client stays connected.
+ * One client connection of an {@link HttpEndpoint}. A connection carries one request and one
+ * response. The response may be a stream that lasts for as long as the client stays connected.
  */
 final class HttpConnection {
   private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
@@ -105,9 +106,12 @@ final class HttpConnection {
   }
 
   /**
-   * Returns whether the server is waiting for the client. The server waits if the client has not sent its whole request, is not reading the response, or stays connected after receiving the response, as streaming clients do. Returns false if the client's data has arrived but is still unread because this host is busy.
+   * Returns whether the server is waiting for the client. The server waits if the client has not
+   * sent its whole request, is not reading the response, or stays connected after receiving the
+   * response, as streaming clients do. Returns false if the client's data has arrived but is still
+   * unread because this host is busy.
    */
-  boolean waitsForItsClient() {
+  boolean isWaitingForClient() {
     if (streaming) {
       return true;
     }
@@ -126,7 +130,7 @@ final class HttpConnection {
     try (socket) {
       HttpRequest request;
       Page page;
-      ScheduledFuture<?> guard = guard();
+      ScheduledFuture<?> guard = scheduleTimeout();
       try {
         request = HttpRequest.read(socket.getInputStream());
         answering = true;
@@ -150,7 +154,7 @@ final class HttpConnection {
 
   private void answer(Page page, boolean withBody) throws IOException, InterruptedException {
     byte[] body = page.body().getBytes(UTF_8);
-    ScheduledFuture<?> guard = guard();
+    ScheduledFuture<?> guard = scheduleTimeout();
     sendingMillis = env.millis();
     try {
       socket.getOutputStream().write(page.head(body.length).getBytes(US_ASCII));
@@ -174,7 +178,7 @@ final class HttpConnection {
     streaming = true;
     while (true) {
       byte[] next = news.next().getBytes(UTF_8);
-      ScheduledFuture<?> guard = guard();
+      ScheduledFuture<?> guard = scheduleTimeout();
       try {
         socket.getOutputStream().write(next);
       } finally {
@@ -195,7 +199,7 @@ final class HttpConnection {
     }
   }
 
-  private ScheduledFuture<?> guard() {
+  private ScheduledFuture<?> scheduleTimeout() {
     return env.timer().schedule(this::close, HttpEndpoint.LIMIT_SECONDS, TimeUnit.SECONDS);
   }
 

@@ -6,8 +6,8 @@ import static java.util.stream.Collectors.joining;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Listener;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.net.ListeningSocket;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.status.HttpConnection.Page;
@@ -32,9 +32,16 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A read-only HTTP server that reports the status of a process. {@code /metrics} serves Prometheus metrics, {@code /health} shows that the process responds, {@code /ready} shows whether the process is doing everything that it is configured to do, and {@code /} serves a status page for browsers.
+ * A read-only HTTP server that reports the status of a process. {@code /metrics} serves Prometheus
+ * metrics, {@code /health} shows that the process responds, {@code /ready} shows whether the
+ * process is doing everything that it is configured to do, and {@code /} serves a status page for
+ * browsers.
  *
- * <p>At most {@value #MAX_CONNECTIONS} connections are open. When a further connection arrives, the server closes the oldest connection that is waiting for its client, so idle or streaming clients cannot lock out other clients. (The JDK's own HTTP server can only reject the new connection.) A client has {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the response.
+ * <p>At most {@value #MAX_CONNECTIONS} connections are open. When a further connection arrives, the
+ * server closes the oldest connection that is waiting for its client, so idle or streaming clients
+ * cannot lock out other clients. (The JDK's own HTTP server can only reject the new connection.) A
+ * client has {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to
+ * read the response.
  *
  * <p>Threading: thread-safe; each connection has a thread of {@link Env#io}.
  */
@@ -54,7 +61,7 @@ public final class HttpEndpoint implements Closeable {
   private static final long EVICTION_GRACE_MILLIS = 100;
 
   private final HttpAddress address;
-  private final Listener listener;
+  private final ListeningSocket listener;
   private volatile Source source;
   private final Env env;
 
@@ -81,7 +88,7 @@ public final class HttpEndpoint implements Closeable {
     }
   }
 
-  private HttpEndpoint(HttpAddress address, Listener listener, Source source, Env env) {
+  private HttpEndpoint(HttpAddress address, ListeningSocket listener, Source source, Env env) {
     this.address = address;
     this.listener = listener;
     this.source = source;
@@ -102,7 +109,8 @@ public final class HttpEndpoint implements Closeable {
           e);
     }
     var taken = new HttpAddress(address.host(), socket.socket().getLocalPort());
-    Listener listener = Listener.of(socket, new Endpoint.Tcp(taken.host(), taken.port()));
+    ListeningSocket listener =
+        ListeningSocket.of(socket, new Endpoint.Tcp(taken.host(), taken.port()));
     var endpoint = new HttpEndpoint(taken, listener, source, env);
     env.io().execute(() -> listener.acceptAll("http", env, endpoint::admit));
     return endpoint;
@@ -156,7 +164,7 @@ public final class HttpEndpoint implements Closeable {
       long now = env.millis();
       Optional<HttpConnection> oldest =
           connections.stream()
-              .filter(HttpConnection::waitsForItsClient)
+              .filter(HttpConnection::isWaitingForClient)
               .filter(connection -> now - connection.sinceMillis() >= EVICTION_GRACE_MILLIS)
               .findFirst();
       if (oldest.isPresent()) {
@@ -210,13 +218,14 @@ public final class HttpEndpoint implements Closeable {
   }
 
   /**
-   * Returns the response for {@code /health}. The HTTP status is always 200, because a liveness probe must not restart a node for a failed disk.
+   * Returns the response for {@code /health}. The HTTP status is always 200, because a liveness
+   * probe must not restart a node for a failed disk.
    */
   private static Page health(Health health) {
     List<String> lines = new ArrayList<>(List.of(health.status()));
     health.problems().forEach(problem -> lines.add(problem.severity() + " " + problem.text()));
     health.stale().forEach(reason -> lines.add("note " + reason));
-    return Page.text(200, lines.stream().map(PlainText::of).collect(joining("\n")));
+    return Page.text(200, lines.stream().map(TerminalTextEscaper::of).collect(joining("\n")));
   }
 
   private Page metrics() throws IOException {

@@ -36,7 +36,7 @@ record HttpRequest(String method, String path, String accept) {
   static HttpRequest read(InputStream in) throws IOException, Malformed {
     byte[] head = new byte[MAX_BYTES];
     int length = 0;
-    while (!isWhole(head, length)) {
+    while (!hasCompleteHeader(head, length)) {
       if (length == MAX_BYTES) {
         throw new Malformed("a request must not exceed %d bytes".formatted(MAX_BYTES));
       }
@@ -50,7 +50,7 @@ record HttpRequest(String method, String path, String accept) {
   }
 
   /** Returns whether the data contains the empty line that ends the header. */
-  private static boolean isWhole(byte[] head, int length) {
+  private static boolean hasCompleteHeader(byte[] head, int length) {
     int lineLength = 1;
     for (int i = 0; i < length; i++) {
       if (head[i] == '\n') {

@@ -23,7 +23,8 @@ public final class Metric {
   }
 
   /**
-   * The builder to which every metric is added when it is created, so that no metric can be missing from {@link #ALL}.
+   * The builder to which every metric is added when it is created, so that no metric can be missing
+   * from {@link #ALL}.
    */
   private static final ImmutableList.Builder<Metric> REGISTERED = ImmutableList.builder();
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
-import io.mirrorctl.node.daemon.meter.Latencies;
+import io.mirrorctl.node.daemon.meter.LatencyHistogram;
 import io.prometheus.metrics.model.snapshots.ClassicHistogramBuckets;
 import io.prometheus.metrics.model.snapshots.CounterSnapshot;
 import io.prometheus.metrics.model.snapshots.CounterSnapshot.CounterDataPointSnapshot;
@@ -16,16 +16,15 @@ import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/**
- * A collector that assembles metric samples into Prometheus snapshots.
- */
+/** A collector that assembles metric samples into Prometheus snapshots. */
 final class MetricSampleCollector {
   /**
-   * The samples by metric and labels. If an array goes offline while its metrics are being collected, the same labels may be added twice, and the last sample is kept.
+   * The samples by metric and labels. If an array goes offline while its metrics are being
+   * collected, the same labels may be added twice, and the last sample is kept.
    */
   private final Map<Metric, Map<Labels, Double>> values = new LinkedHashMap<>();
 
-  private final Map<Metric, Map<Labels, Latencies.Counts>> durations = new LinkedHashMap<>();
+  private final Map<Metric, Map<Labels, LatencyHistogram.Counts>> durations = new LinkedHashMap<>();
 
   /**
    * Adds a sample.
@@ -42,7 +41,7 @@ final class MetricSampleCollector {
   }
 
   /** Adds a histogram sample. */
-  void add(Metric metric, Latencies.Counts value, String... labels) {
+  void add(Metric metric, LatencyHistogram.Counts value, String... labels) {
     durations.computeIfAbsent(metric, _ -> new LinkedHashMap<>()).put(metric.labels(labels), value);
   }
 
@@ -77,9 +76,9 @@ final class MetricSampleCollector {
     return new MetricMetadata(metric.family(), metric.help());
   }
 
-  private static HistogramDataPointSnapshot duration(Latencies.Counts value, Labels labels) {
+  private static HistogramDataPointSnapshot duration(LatencyHistogram.Counts value, Labels labels) {
     return new HistogramDataPointSnapshot(
-        ClassicHistogramBuckets.of(Latencies.bounds(), value.counts().toArray()),
+        ClassicHistogramBuckets.of(LatencyHistogram.bounds(), value.counts().toArray()),
         value.nanos() / 1e9,
         labels,
         Exemplars.EMPTY,

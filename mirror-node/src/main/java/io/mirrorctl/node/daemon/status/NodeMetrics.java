@@ -5,18 +5,18 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.health.NodeHealth;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.mirrorctl.node.targets.TargetStatus;
@@ -48,15 +48,19 @@ final class NodeMetrics {
   private static final List<String> MEMBER_STATES =
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
-  private final NodeArrays arrays;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
-  private final SlotNames slots;
+  private final SlotOwnerLookup slots;
 
-  private final NodeIscsi iscsi;
+  private final IscsiFrontEnd iscsi;
   private final NodeHealth health;
 
   NodeMetrics(
-      NodeArrays arrays, ArrayScanner scans, SlotNames slots, NodeIscsi iscsi, NodeHealth health) {
+      RunningArrayRegistry arrays,
+      ArrayScanner scans,
+      SlotOwnerLookup slots,
+      IscsiFrontEnd iscsi,
+      NodeHealth health) {
     this.arrays = arrays;
     this.scans = scans;
     this.slots = slots;
@@ -123,7 +127,7 @@ final class NodeMetrics {
     }
   }
 
-  private void addArray(NodeArray array, MetricSampleCollector to) {
+  private void addArray(RunningArray array, MetricSampleCollector to) {
     ArrayStatus status = array.status();
     String name = array.name();
     to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
@@ -191,7 +195,7 @@ final class NodeMetrics {
         labels);
   }
 
-  private static void addSync(NodeArray array, ArrayStatus status, MetricSampleCollector to) {
+  private static void addSync(RunningArray array, ArrayStatus status, MetricSampleCollector to) {
     ArrayReports.sync(status, array.sync())
         .ifPresent(sync -> {
           String[] labels = {array.name(), sync.action()};
@@ -219,7 +223,7 @@ final class NodeMetrics {
     view.nodes().forEach((state, count) -> to.add(Metric.CLUSTER_NODES, count, cluster, state));
     view.names().forEach(name -> to.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));
     health.awayNodes().stream()
-        .filter(AwayNode::lost)
+        .filter(OfflineNode::lost)
         .filter(node -> !view.names().contains(node.name()))
         .forEach(node -> to.add(Metric.CLUSTER_NODE_UP, 0, cluster, node.name()));
     ClusterMembers.ZooKeeperUse use = view.zookeeper();

@@ -9,14 +9,14 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.arrays.AbsentArray;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.why.WaitInspector;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
@@ -28,14 +28,15 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The status that a node publishes continuously. The node serves the status over HTTP, and logs problems for as long as they last.
+ * The status that a node publishes continuously. The node serves the status over HTTP, and logs
+ * problems for as long as they last.
  *
  * <p>Threading: thread-safe.
  */
 public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final NodeConfig config;
-  private final SlotNames slots;
-  private final NodeArrays arrays;
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final RememberedArrays remembered;
   private final NodeMetrics metrics;
@@ -48,11 +49,11 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
 
   public NodeStatus(
       NodeConfig config,
-      SlotNames slots,
-      NodeArrays arrays,
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
       RememberedArrays remembered,
-      NodeIscsi iscsi,
+      IscsiFrontEnd iscsi,
       WaitInspector insight,
       NodeHealth health,
       EventFeed events,
@@ -139,7 +140,8 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   }
 
   /**
-   * Returns the reasons why the node is not ready: each configured or remembered array that is not running, and the lack of cluster membership or a valid lease.
+   * Returns the reasons why the node is not ready: each configured or remembered array that is not
+   * running, and the lack of cluster membership or a valid lease.
    */
   @Override
   public List<String> notReady() {
@@ -160,7 +162,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private String reason(String array) {
     return scans.absent().stream()
         .filter(gone -> gone.array().equals(array))
-        .map(AbsentArray::reason)
+        .map(NotRunningArray::reason)
         .findFirst()
         .orElse("it was stopped");
   }

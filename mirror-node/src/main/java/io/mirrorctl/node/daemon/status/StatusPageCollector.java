@@ -2,26 +2,26 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.Waiter;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
-import io.mirrorctl.node.daemon.status.LiveState.Absent;
-import io.mirrorctl.node.daemon.status.LiveState.Peer;
-import io.mirrorctl.node.daemon.status.LiveState.Shown;
-import io.mirrorctl.node.daemon.status.LiveState.Window;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.status.StatusPageModel.Absent;
+import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
+import io.mirrorctl.node.daemon.status.StatusPageModel.Shown;
+import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
 import io.mirrorctl.node.daemon.why.WaitInspector;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -42,7 +42,8 @@ final class StatusPageCollector {
   private static final int MAX_EVENTS = 20;
 
   /**
-   * The name of an internal bookkeeping event, which the status page hides because it is of no interest to operators.
+   * The name of an internal bookkeeping event, which the status page hides because it is of no
+   * interest to operators.
    */
   private static final String SUPERBLOCKS = "superblocks-written";
 
@@ -51,28 +52,26 @@ final class StatusPageCollector {
   private static final long MAPS_MILLIS = 2_000;
   private static final long WAITS_MILLIS = 1_000;
 
-  private final SlotNames slots;
-  private final NodeArrays arrays;
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final EventFeed events;
   private final Env env;
-  private final RecentRequests requests;
+  private final RequestRateTracker requests;
   private final CachedLookup<Cluster> cluster;
   private final NodeHealth health;
-  private final NodeIscsi iscsi;
-  private final CachedLookup<List<Waiter>> waits;
-  private final Map<NodeArray, CachedLookup<List<DirtyMap>>> maps = new HashMap<>();
+  private final IscsiFrontEnd iscsi;
+  private final CachedLookup<List<BlockedOperation>> waits;
+  private final Map<RunningArray, CachedLookup<List<DirtyChunkMap>>> maps = new HashMap<>();
 
-  /**
-   * The state of the cluster, as reported by this node's membership service.
-   */
+  /** The state of the cluster, as reported by this node's membership service. */
   private record Cluster(Optional<ClusterSnapshot> look, List<ClusterMembers.Member> members) {}
 
   StatusPageCollector(
-      SlotNames slots,
-      NodeArrays arrays,
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
-      NodeIscsi iscsi,
+      IscsiFrontEnd iscsi,
       EventFeed events,
       WaitInspector insight,
       NodeHealth health,
@@ -82,7 +81,7 @@ final class StatusPageCollector {
     this.scans = scans;
     this.events = events;
     this.env = env;
-    this.requests = new RecentRequests(env);
+    this.requests = new RequestRateTracker(env);
     this.cluster =
         new CachedLookup<>(
             new Cluster(Optional.empty(), List.of()), this::queryCluster, CLUSTER_MILLIS, env);
@@ -100,9 +99,9 @@ final class StatusPageCollector {
         : new Cluster(Optional.empty(), List.of());
   }
 
-  LiveState now() {
+  StatusPageModel now() {
     long now = env.wallClock().millis();
-    List<NodeArray> all = List.copyOf(arrays.all());
+    List<RunningArray> all = List.copyOf(arrays.all());
     maps.keySet().retainAll(all);
     Health problems = health.current();
     List<Shown> shown = new ArrayList<>();
@@ -110,7 +109,7 @@ final class StatusPageCollector {
     List<Absent> absent = absent();
     Cluster there = cluster.get();
     List<Peer> nodes = nodes(there, now);
-    return new LiveState(
+    return new StatusPageModel(
         slots.self(),
         slots.membership().map(ClusterMembership::cluster),
         problems,
@@ -124,11 +123,11 @@ final class StatusPageCollector {
             .filter(event -> !event.event().equals(SUPERBLOCKS))
             .limit(MAX_EVENTS)
             .map(event ->
-                new LiveState.RecentEvent(event.time(), event.severity(), event.sentence()))
+                new StatusPageModel.RecentEvent(event.time(), event.severity(), event.sentence()))
             .toList());
   }
 
-  private Shown shown(NodeArray array, Optional<SyncState> sync, Health problems) {
+  private Shown shown(RunningArray array, Optional<SyncState> sync, Health problems) {
     ArrayDetail detail = ArrayReports.detail(array, slots, sync, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
@@ -146,13 +145,14 @@ final class StatusPageCollector {
         health.outage(array, problems).orElse(detail.state()));
   }
 
-  private CachedLookup<List<DirtyMap>> maps(NodeArray array) {
+  private CachedLookup<List<DirtyChunkMap>> maps(RunningArray array) {
     return new CachedLookup<>(
-        List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
+        List.of(), () -> DirtyChunkMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
   }
 
   /**
-   * Merges a node's resync ranges into one window for display. The ranges are always close together.
+   * Merges a node's resync ranges into one window for display. The ranges are always close
+   * together.
    */
   private static Window window(String node, List<SectorRange> ranges) {
     return Window.of(
@@ -198,7 +198,7 @@ final class StatusPageCollector {
         node.waiting());
   }
 
-  private static Peer peer(AwayNode gone) {
+  private static Peer peer(OfflineNode gone) {
     return new Peer(
         gone.name(),
         gone.number(),

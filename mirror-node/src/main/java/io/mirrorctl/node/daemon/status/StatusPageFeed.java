@@ -7,7 +7,7 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.hash.Hashing;
 import com.google.common.io.Resources;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.status.HttpConnection.Page;
 import io.mirrorctl.node.daemon.status.HttpConnection.ResponseStream;
@@ -22,7 +22,9 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Serves the status page at {@code /} and its server-sent events. The events carry the state of the node once a second, if the state has changed. All viewers receive the same state, and no work is done while there are no viewers.
+ * Serves the status page at {@code /} and its server-sent events. The events carry the state of the
+ * node once a second, if the state has changed. All viewers receive the same state, and no work is
+ * done while there are no viewers.
  *
  * <p>Threading: thread-safe.
  */
@@ -30,12 +32,14 @@ final class StatusPageFeed {
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
   /**
-   * How long a collected state is cached. The time is slightly less than the event interval, so that each event has a fresh state.
+   * How long a collected state is cached. The time is slightly less than the event interval, so
+   * that each event has a fresh state.
    */
   private static final long FRESH_MILLIS = 900;
 
   /**
-   * How long a page request waits for a fresh state. Waiting is worthwhile because a browser without scripts never updates the page.
+   * How long a page request waits for a fresh state. Waiting is worthwhile because a browser
+   * without scripts never updates the page.
    */
   private static final long PAGE_MILLIS = 5_000;
 
@@ -47,21 +51,23 @@ final class StatusPageFeed {
    *
    * @param look returns the current state; never called concurrently
    */
-  StatusPageFeed(Supplier<LiveState> look, Env env) {
+  StatusPageFeed(Supplier<StatusPageModel> look, Env env) {
     this.state =
         new CachedLookup<>(
             Optional.empty(), () -> Optional.of(Snapshot.at(look.get())), FRESH_MILLIS, env);
     this.env = env;
   }
 
-  private record Snapshot(LiveState state, String json) {
-    static Snapshot at(LiveState state) {
+  private record Snapshot(StatusPageModel state, String json) {
+    static Snapshot at(StatusPageModel state) {
       return new Snapshot(state, ControlJson.MAPPER.writeValueAsString(state));
     }
   }
 
   /**
-   * Returns the page with the current state embedded. The content security policy allows only the page's own script. The page uses relative links, so that it also works behind a proxy that adds a path prefix.
+   * Returns the page with the current state embedded. The content security policy allows only the
+   * page's own script. The page uses relative links, so that it also works behind a proxy that adds
+   * a path prefix.
    */
   Page page() {
     String first =
@@ -82,7 +88,7 @@ final class StatusPageFeed {
    * script.
    */
   private String header(Snapshot look) {
-    LiveState now = look.state();
+    StatusPageModel now = look.state();
     var html = new StringBuilder();
     html.append(
         "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
@@ -101,7 +107,7 @@ final class StatusPageFeed {
 
   /** Escapes text for HTML. Names come from users and must not be interpreted as markup. */
   private static String text(String text) {
-    return htmlEscaper().escape(PlainText.of(text));
+    return htmlEscaper().escape(TerminalTextEscaper.of(text));
   }
 
   /** The HTML document, which is loaded on first use. */

@@ -11,14 +11,14 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Waiter;
-import io.mirrorctl.node.daemon.arrays.AbsentArray;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
-import io.mirrorctl.node.daemon.arrays.NodeArray;
-import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
@@ -47,10 +47,10 @@ public final class WaitInspector implements AutoCloseable {
 
   private static final System.Logger LOG = System.getLogger(WaitInspector.class.getName());
 
-  private final SlotNames slots;
-  private final NodeArrays arrays;
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
-  private final AnnouncedDisks announcements;
+  private final AnnouncedDiskLocator announcements;
   private final RunningCommands commands;
   private final Env env;
 
@@ -62,10 +62,10 @@ public final class WaitInspector implements AutoCloseable {
   private record AbandonedSlot(String array, int slot, long generation) {}
 
   public WaitInspector(
-      SlotNames slots,
-      NodeArrays arrays,
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
       ArrayScanner scans,
-      AnnouncedDisks announcements,
+      AnnouncedDiskLocator announcements,
       Env env) {
     this.slots = slots;
     this.announcements = announcements;
@@ -148,10 +148,10 @@ public final class WaitInspector implements AutoCloseable {
    * Returns what is waiting and what it is waiting for, either for the named array or, if no name
    * is given, for all arrays and the node.
    */
-  public List<Waiter> why(Optional<String> name) throws IOException {
-    List<AbsentArray> away =
+  public List<BlockedOperation> why(Optional<String> name) throws IOException {
+    List<NotRunningArray> away =
         scans.absent().stream().filter(gone -> isSelected(gone.array(), name)).toList();
-    List<NodeArray> all =
+    List<RunningArray> all =
         name.isEmpty()
             ? List.copyOf(arrays.all())
             : away.isEmpty() ? List.of(arrays.find(name.get())) : List.of();
@@ -165,10 +165,10 @@ public final class WaitInspector implements AutoCloseable {
       }
     }
     List<WaitSnapshot.ArraySnapshot> seen = new ArrayList<>();
-    for (NodeArray array : all) {
+    for (RunningArray array : all) {
       seen.add(source(array, cluster));
     }
-    return WaitChains.of(
+    return WaitChainBuilder.of(
         new WaitSnapshot(
             slots.self(),
             cluster,
@@ -187,7 +187,8 @@ public final class WaitInspector implements AutoCloseable {
   }
 
   /**
-   * Returns a disk that still has outstanding writes from an array that is being stopped. The array is looked up in the cluster layer, because the node has already removed it from its own list.
+   * Returns a disk that still has outstanding writes from an array that is being stopped. The array
+   * is looked up in the cluster layer, because the node has already removed it from its own list.
    */
   private Optional<String> diskWithPendingWrites(String array) {
     try {
@@ -206,7 +207,7 @@ public final class WaitInspector implements AutoCloseable {
     return name.isEmpty() || name.get().equals(array);
   }
 
-  private WaitSnapshot.ArraySnapshot source(NodeArray array, Optional<ClusterSnapshot> cluster) {
+  private WaitSnapshot.ArraySnapshot source(RunningArray array, Optional<ClusterSnapshot> cluster) {
     return new WaitSnapshot.ArraySnapshot(
         array.name(),
         array.clients().inFlight().oldest(),
@@ -227,7 +228,8 @@ public final class WaitInspector implements AutoCloseable {
     return arrays
         .disk(name)
         .filter(disk ->
-            disk.isConnected() && disk.inFlight().oldestMillis() < WaitChains.MIN_REPORTED_MILLIS)
+            disk.isConnected()
+                && disk.inFlight().oldestMillis() < WaitChainBuilder.MIN_REPORTED_MILLIS)
         .isPresent();
   }
 

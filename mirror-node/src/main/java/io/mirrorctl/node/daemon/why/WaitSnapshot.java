@@ -3,8 +3,8 @@ package io.mirrorctl.node.daemon.why;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLocks;
-import io.mirrorctl.node.daemon.arrays.AbsentArray;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import java.util.List;
 import java.util.Map;
@@ -26,7 +26,7 @@ record WaitSnapshot(
     Optional<ClusterSnapshot> cluster,
     Optional<String> silence,
     List<ArraySnapshot> arrays,
-    List<AbsentArray> away,
+    List<NotRunningArray> away,
     List<Command> commands) {
 
   /**
@@ -49,7 +49,7 @@ record WaitSnapshot(
       List<String> workingCopies,
       Optional<String> working,
       boolean paused,
-      List<AnnouncedDisks.PendingDisk> searched,
+      List<AnnouncedDiskLocator.PendingDisk> searched,
       Optional<Shared> shared) {}
 
   /** A member that has requests in flight. */

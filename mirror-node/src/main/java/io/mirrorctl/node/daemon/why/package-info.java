@@ -1,6 +1,6 @@
 /**
  * Implements the {@code why} and {@code locks} commands. {@link WaitInspector} collects everything
- * that is waiting, and {@code WaitChains} determines the cause of each wait.
+ * that is waiting, and {@code WaitChainBuilder} determines the cause of each wait.
  *
  * <p>Not API: may change in any release.
  */

@@ -47,7 +47,7 @@ class RestartStateRecorderTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      var array = new NodeArray(request, false, mirror, List.of(), real.ticker());
+      var array = new RunningArray(request, false, mirror, List.of(), real.ticker());
       next.changed(array);
       AttachLock lock = next.attachLock(array);
       assertThat(lock.acquire(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
@@ -80,7 +80,7 @@ class RestartStateRecorderTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      next.changed(new NodeArray(request, false, mirror, List.of(), real.ticker()));
+      next.changed(new RunningArray(request, false, mirror, List.of(), real.ticker()));
       Awaitility.await().until(() -> last.of("vol").isPresent());
     }
   }

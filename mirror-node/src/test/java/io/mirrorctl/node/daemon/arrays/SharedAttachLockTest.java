@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.arrays;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.AttachLock;
@@ -74,12 +74,12 @@ class SharedAttachLockTest {
   @Test
   void theNodeThatServesAHostIsNotifiedOfEachWaitingHost() throws Exception {
     var heard = new AtomicInteger();
-    assertThat(take(a, H1, false, GiveUp.AFTER, heard::incrementAndGet)).isEmpty();
+    assertThat(take(a, H1, false, TestTimeout.AFTER, heard::incrementAndGet)).isEmpty();
 
     for (int i = 0; i < 3; i++) {
       int before = heard.get();
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .untilAsserted(() -> {
             assertThat(take(b, H2, false, SHORT, () -> {}))
                 .hasValueSatisfying(why -> assertThat(why).contains("h1 has it attached"));
@@ -87,35 +87,35 @@ class SharedAttachLockTest {
           });
     }
     a.lock.release(false);
-    assertThat(take(b, H2, false, GiveUp.AFTER, () -> {})).isEmpty();
+    assertThat(take(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
   void anInterruptedWaiterDoesNotBlockOthers() throws Exception {
-    assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
     Thread waiting =
         Thread.ofPlatform()
             .start(() -> {
               try {
-                take(b, H2, false, GiveUp.AFTER, () -> {});
+                take(b, H2, false, TestTimeout.AFTER, () -> {});
               } catch (InterruptedException e) {
                 // This is expected.
               }
             });
-    await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
     waiting.interrupt();
     waiting.join();
     a.lock.release(false);
 
-    assertThat(take(a, H1, true, GiveUp.AFTER, () -> {})).isEmpty();
+    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
   void aHostThatReturnsToAnArrayWithoutARecordedHostIsRefused() throws Exception {
-    assertThat(take(a, H1, true, GiveUp.AFTER, () -> {}))
+    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {}))
         .hasValueSatisfying(why -> assertThat(why).contains("was recreated", "will be lost"));
 
-    assertThat(take(b, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+    assertThat(take(b, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
   }
 
   @Test
@@ -126,22 +126,24 @@ class SharedAttachLockTest {
           claims.add(claim);
           return Optional.of("not yet");
         };
-    assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
     a.lock.release(false);
     for (int i = 0; i < 2; i++) {
-      assertThat(b.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+      assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+          .hasValue("not yet");
     }
-    assertThat(a.lock.acquire(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
     a.lock.release(false);
-    assertThat(b.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+    assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+        .hasValue("not yet");
 
     assertThat(claims).hasSize(3).allMatch(claim -> claim.holder().equals(H1));
     assertThat(claims.get(1)).isEqualTo(claims.getFirst());
     assertThat(claims.getLast()).isNotEqualTo(claims.getFirst());
 
-    assertThat(b.lock.acquire(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(b.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
     b.lock.release(true);
-    assertThat(a.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {})).isEmpty();
     assertThat(claims).hasSize(3);
   }
 }

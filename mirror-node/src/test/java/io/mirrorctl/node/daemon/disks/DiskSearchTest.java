@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -53,7 +53,7 @@ class DiskSearchTest {
 
   private DiskSearch search(Object... patterns) {
     return new DiskSearch(
-        Arrays.stream(patterns).map(Object::toString).toList(), Disks.DEFAULT, Env.system());
+        Arrays.stream(patterns).map(Object::toString).toList(), DiskOpener.DEFAULT, Env.system());
   }
 
   private static List<String> disks(DiskSearch.Result look) {
@@ -120,7 +120,7 @@ class DiskSearchTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void aFileThatIsNotADiskIsNeverOpened() throws IOException, InterruptedException {
     Path pipe = directory.resolve("pipe.img"); // Opening the FIFO would wait for a writer.
     assertThat(new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor()).isZero();
@@ -174,20 +174,20 @@ class DiskSearchTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void aHungDiskIsSkippedUntilItResponds() throws IOException {
     Path a = file("a.img");
     Path hanging = file("b.img");
     members(BitmapKind.INTERNAL, a, hanging);
     var answers = new CountDownLatch(1);
     var opened = new AtomicInteger();
-    OpenDisks.Opener opener =
+    OpenDiskSet.Opener opener =
         disk -> {
           if (disk.equals(hanging.toString())) {
             opened.incrementAndGet();
             Uninterruptibles.awaitUninterruptibly(answers);
           }
-          return Disks.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
+          return DiskOpener.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
         };
     List<String> patterns = List.of(directory.resolve("*.img").toString());
     var search = new DiskSearch(patterns, opener, Duration.ofSeconds(2), Env.system());

@@ -38,7 +38,7 @@ class DiskSelectionTest {
   @TempDir Path directory;
 
   private final DiskSearch search =
-      new DiskSearch(List.of(), new Disks(NbdClientTls.DEFAULT), Env.system());
+      new DiskSearch(List.of(), new DiskOpener(NbdClientTls.DEFAULT), Env.system());
 
   private List<Path> create(String array) throws IOException {
     return create(array, BitmapKind.INTERNAL);
@@ -84,7 +84,7 @@ class DiskSelectionTest {
 
   /** Returns the names of the arrays to which the disks that would be opened belong. */
   private List<String> owners(DiskSelection chosen) {
-    return FoundDisks.among(search.probe(chosen.disks())).list().stream()
+    return ScannedDiskSet.among(search.probe(chosen.disks())).list().stream()
         .map(found -> found.superblock().arrayName())
         .distinct()
         .toList();
@@ -161,7 +161,7 @@ class DiskSelectionTest {
             .decide(request("one", disks, false), Optional.empty(), Set.of());
 
     assertThat(chosen.disks()).containsExactlyElementsOf(paths(devices));
-    assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have changed places"));
+    assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have been swapped"));
   }
 
   /** The array was used after the copy was made. */
@@ -245,7 +245,7 @@ class DiskSelectionTest {
   @Test
   void aSpareAloneIsRefusedWithTheMemberThatIsGone() throws Exception {
     List<Path> disks = create("one");
-    try (OpenDisks open = OpenDisks.toOverwrite(Disks.DEFAULT, paths(disks))) {
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(DiskOpener.DEFAULT, paths(disks))) {
       List<BlockDevice> devices = open.devices();
       ArrayCreation.plan(
               new ArrayCreation.Request(
@@ -283,7 +283,7 @@ class DiskSelectionTest {
   }
 
   private Superblock superblock(Path disk) {
-    return FoundDisks.among(search.probe(paths(List.of(disk)))).list().getFirst().superblock();
+    return ScannedDiskSet.among(search.probe(paths(List.of(disk)))).list().getFirst().superblock();
   }
 
   @Test

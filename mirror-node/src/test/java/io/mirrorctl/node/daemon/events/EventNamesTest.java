@@ -41,27 +41,27 @@ class EventNamesTest {
   void everyEventThatTheCodeMakesIsListedWithItsKeysAndNoOther() throws Exception {
     Map<String, Set<String>> made = new TreeMap<>();
     for (Class<?> kind : ArrayEvent.class.getPermittedSubclasses()) {
-      add(Events.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
+      add(NodeEventFactory.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
     }
     for (Object event : madeBy(ClusterEvent.class, ClusterEvent.class)) {
-      add(Events.of(NOW, (ClusterEvent) event), made);
+      add(NodeEventFactory.of(NOW, (ClusterEvent) event), made);
     }
-    for (Object event : madeBy(Events.class, NodeEvent.class)) {
+    for (Object event : madeBy(NodeEventFactory.class, NodeEvent.class)) {
       add((NodeEvent) event, made);
     }
     add(NodeEvent.lost(NOW, 1), made);
     Problem ofArray = problem(Severity.CRITICAL, "m", "m");
     Problem ofNode = problem(Severity.WARNING, "", "n2");
-    add(Events.problem(NOW, ofArray), made);
-    add(Events.problem(NOW, ofNode), made);
-    add(Events.problemResolved(NOW, ofArray), made);
+    add(NodeEventFactory.problem(NOW, ofArray), made);
+    add(NodeEventFactory.problem(NOW, ofNode), made);
+    add(NodeEventFactory.problemResolved(NOW, ofArray), made);
     for (EventKind kind :
         List.of(EventKind.ARRAY_FAILED, EventKind.ARRAY_DEGRADED, EventKind.ARRAY_WAITING)) {
-      add(Events.problem(NOW, ofArray, kind), made);
+      add(NodeEventFactory.problem(NOW, ofArray, kind), made);
     }
-    add(Events.problem(NOW, ofNode, EventKind.TAKEOVER_WAITING), made);
+    add(NodeEventFactory.problem(NOW, ofNode, EventKind.TAKEOVER_WAITING), made);
     for (EventKind kind : List.of(EventKind.NODE_UNREACHABLE, EventKind.NODE_REACHABLE)) {
-      add(Events.ofMonitor(NOW, kind, "x"), made);
+      add(NodeEventFactory.ofMonitor(NOW, kind, "x"), made);
     }
 
     Map<String, Set<String>> listed = new TreeMap<>();
@@ -89,7 +89,7 @@ class EventNamesTest {
   /** Clients of the first release reject unknown keys. */
   @Test
   void whatIsSentToClientsHasNoSeverity() {
-    NodeEvent event = Events.assembled(NOW, "m");
+    NodeEvent event = NodeEventFactory.assembled(NOW, "m");
 
     assertThat(ControlJson.MAPPER.writeValueAsString(event)).doesNotContain("severity");
     assertThat(event.toJson()).contains("\"severity\":\"info\"");

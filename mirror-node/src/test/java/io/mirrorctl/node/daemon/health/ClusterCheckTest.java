@@ -3,8 +3,8 @@ package io.mirrorctl.node.daemon.health;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.HoldCause;
-import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -25,7 +25,7 @@ class ClusterCheckTest {
 
   private static List<String> find(ClusterSnapshot look) {
     List<String> found = new ArrayList<>();
-    new ClusterCheck("n1", look, List.of(new AwayNode("stopped", 3, 1, false)), true)
+    new ClusterCheck("n1", look, List.of(new OfflineNode("stopped", 3, 1, false)), true)
         .find(0, finding -> found.add(finding.key().code() + " " + finding.key().subject()));
     return found;
   }

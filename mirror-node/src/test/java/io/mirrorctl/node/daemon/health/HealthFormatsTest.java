@@ -46,8 +46,8 @@ class HealthFormatsTest {
         .containsExactly(ProblemCode.STATE_SPACE_LOW, ProblemCode.CERTIFICATE_EXPIRING);
   }
 
-  private static HealthExchange.NodeReport report(String node, String shared, String code) {
-    return HealthExchange.NodeReport.decode(
+  private static ClusterHealthExchange.NodeReport report(String node, String shared, String code) {
+    return ClusterHealthExchange.NodeReport.decode(
             Bytes.utf8(
                 """
                 {"shared":["%s"],"later":1,"problems":[{"code":"%s","severity":"warning","array":"vol","subject":"vol",
@@ -58,7 +58,7 @@ class HealthFormatsTest {
   }
 
   private static List<String> reporters(String shared, String code) {
-    return new HealthExchange.Others(Map.of(2L, report("n2", shared, code)), List.of())
+    return new ClusterHealthExchange.Others(Map.of(2L, report("n2", shared, code)), List.of())
         .mergeWith(report("n1", shared, code)).stream()
             .map(problem -> String.join("+", problem.nodes()))
             .toList();
@@ -74,6 +74,6 @@ class HealthFormatsTest {
   @ParameterizedTest
   @ValueSource(strings = {"", "null", "{}", "{\"shared\":[],\"problems\":[{}]}"})
   void anUnreadableEntryIsIgnored(String text) {
-    assertThat(HealthExchange.NodeReport.decode(Bytes.utf8(text))).isEmpty();
+    assertThat(ClusterHealthExchange.NodeReport.decode(Bytes.utf8(text))).isEmpty();
   }
 }

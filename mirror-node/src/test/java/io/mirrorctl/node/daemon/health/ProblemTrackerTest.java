@@ -42,12 +42,12 @@ class ProblemTrackerTest {
   private final ProblemTracker tracker =
       new ProblemTracker("n1", event -> events.add(event.event()), env);
 
-  private static Finding finding(ProblemCode code) {
-    return new Finding(code, "vol", "vol", "It is broken").advice("Fix it.");
+  private static HealthFinding finding(ProblemCode code) {
+    return new HealthFinding(code, "vol", "vol", "It is broken").advice("Fix it.");
   }
 
   @CanIgnoreReturnValue
-  private List<Problem> after(Duration time, Finding... findings) {
+  private List<Problem> after(Duration time, HealthFinding... findings) {
     nanos.addAndGet(time.toNanos());
     List<Problem> problems = tracker.update(() -> List.of(findings));
     tracker.announce();
@@ -63,7 +63,7 @@ class ProblemTrackerTest {
     logger.addAppender(log);
     logger.setLevel(ch.qos.logback.classic.Level.INFO);
     try {
-      Finding stall = finding(ProblemCode.IO_STALLED);
+      HealthFinding stall = finding(ProblemCode.IO_STALLED);
       after(Duration.ZERO, stall);
       after(ProblemTracker.SETTLE_TIME, stall);
       after(ProblemTracker.SETTLE_TIME, stall);
@@ -93,7 +93,7 @@ class ProblemTrackerTest {
 
   @Test
   void plannedWorkRaisesAnAlarmOnlyWhenItIsOverdue() {
-    Finding reboot = finding(ProblemCode.ARRAY_DEGRADED).planned(true);
+    HealthFinding reboot = finding(ProblemCode.ARRAY_DEGRADED).planned(true);
     after(Duration.ZERO, reboot);
     assertThat(after(Duration.ofMinutes(14), reboot).getFirst().severity())
         .isEqualTo(Severity.INFO);
@@ -105,7 +105,7 @@ class ProblemTrackerTest {
 
   @Test
   void aRebuildDoesNotSilenceTheFailureBeforeIt() {
-    Finding degraded = finding(ProblemCode.ARRAY_DEGRADED);
+    HealthFinding degraded = finding(ProblemCode.ARRAY_DEGRADED);
     after(Duration.ZERO, degraded);
     after(ProblemTracker.SETTLE_TIME, degraded);
     assertThat(after(Duration.ZERO, degraded.planned(true)).getFirst().severity())
@@ -119,10 +119,10 @@ class ProblemTrackerTest {
     var check = new EnsembleCheck(() -> serving, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
-    assertThat(after(Duration.ZERO, check.find().toArray(Finding[]::new)))
+    assertThat(after(Duration.ZERO, check.find().toArray(HealthFinding[]::new)))
         .extracting(Problem::subject, Problem::severity)
         .containsExactly(tuple("b:2181", Severity.INFO));
-    assertThat(after(NodeHealth.PLANNED_WORK_LIMIT, check.find().toArray(Finding[]::new)))
+    assertThat(after(NodeHealth.PLANNED_WORK_LIMIT, check.find().toArray(HealthFinding[]::new)))
         .extracting(Problem::severity)
         .containsExactly(Severity.WARNING);
     serving.put("b:2181", true);

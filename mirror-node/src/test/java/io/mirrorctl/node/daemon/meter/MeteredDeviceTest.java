@@ -77,7 +77,7 @@ class MeteredDeviceTest {
     assertThatThrownBy(() -> metered.read(1 << 20, ByteBuffer.allocate(512)))
         .isInstanceOf(IOException.class);
 
-    Map<String, Latencies.Counts> latencies = metered.latencies();
+    Map<String, LatencyHistogram.Counts> latencies = metered.latencies();
     assertThat(latencies.get("read").requests()).isEqualTo(2);
     assertThat(latencies.get("read").nanos()).isEqualTo(6_000_000);
     assertThat(latencies.get("write").nanos()).isEqualTo(3_000_000);

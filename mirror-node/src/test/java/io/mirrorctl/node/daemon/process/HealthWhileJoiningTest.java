@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.process;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.HttpAddress;
@@ -49,7 +49,7 @@ class HealthWhileJoiningTest {
               });
 
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .ignoreException(ConnectException.class)
           .until(() -> ask(port, "/health").statusCode() == 200);
       assertThat(ask(port, "/health").body()).startsWith("critical");
@@ -59,7 +59,7 @@ class HealthWhileJoiningTest {
 
       unwanted.set(true);
       starting.interrupt();
-      starting.join(GiveUp.AFTER);
+      starting.join(TestTimeout.AFTER);
       assertThat(starting.isAlive()).isFalse();
     }
   }

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -144,7 +144,7 @@ class InterruptedStartTest {
       }
       var _ = by.ask(new NodeRequest.Unreachable(node));
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> by.ask(new NodeRequest.Members()).nodes().size() == 1);
       return true;
     } catch (IOException e) {
@@ -205,7 +205,9 @@ class InterruptedStartTest {
     var _ =
         node.ask(
             new NodeRequest.Wait(
-                "vol", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));
+                "vol",
+                NodeRequest.Wait.Until.IN_SYNC,
+                OptionalLong.of(TestTimeout.AFTER.toMillis())));
   }
 
   /** A disk whose next write of old data blocks until the test releases it. */

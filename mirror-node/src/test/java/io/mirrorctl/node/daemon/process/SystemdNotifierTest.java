@@ -4,8 +4,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatCode;
 
-import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
  * The other end of the socket is a small Python program, because Java does not support Unix
  * datagram sockets.
  */
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class SystemdNotifierTest {
   private static final Path PYTHON = Path.of("/usr/bin/python3");
   private static final String MANAGER =
@@ -53,7 +53,7 @@ class SystemdNotifierTest {
   }
 
   private SystemdNotifier listen(String name) throws IOException {
-    HostNeeds.require(Files.isExecutable(PYTHON), PYTHON.toString());
+    HostPrerequisites.require(Files.isExecutable(PYTHON), PYTHON.toString());
     manager = new ProcessBuilder(PYTHON.toString(), "-c", MANAGER, name).start();
     heard = manager.inputReader(UTF_8);
     assertThat(heard.readLine()).isEqualTo("listening");

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.status;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
@@ -17,6 +17,6 @@ class CachedLookupTest {
     assertThat(cached.get()).isEqualTo("old");
 
     answer.complete("new");
-    assertThat(cached.fresh(GiveUp.AFTER.toMillis())).contains("new");
+    assertThat(cached.fresh(TestTimeout.AFTER.toMillis())).contains("new");
   }
 }

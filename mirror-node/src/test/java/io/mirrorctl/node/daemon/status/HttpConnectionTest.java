@@ -70,9 +70,9 @@ class HttpConnectionTest {
     socket.sending.await();
 
     millis.set(999);
-    assertThat(connection.waitsForItsClient()).isFalse();
+    assertThat(connection.isWaitingForClient()).isFalse();
     millis.set(1000);
-    assertThat(connection.waitsForItsClient()).isTrue();
+    assertThat(connection.isWaitingForClient()).isTrue();
 
     connection.close();
     server.join();

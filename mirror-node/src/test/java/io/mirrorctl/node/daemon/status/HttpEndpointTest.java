@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
@@ -34,7 +34,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(GiveUp.SECONDS)
+@Timeout(TestTimeout.SECONDS)
 class HttpEndpointTest {
   private static final int TIMEOUT_MILLIS = 3 * 1000 * HttpEndpoint.LIMIT_SECONDS;
 
@@ -45,8 +45,8 @@ class HttpEndpointTest {
   private final StatusPageFeed feed = new StatusPageFeed(this::state, Env.system());
   private HttpEndpoint endpoint;
 
-  private LiveState state() {
-    return new LiveState(
+  private StatusPageModel state() {
+    return new StatusPageModel(
         node,
         Optional.empty(),
         new Health(node, problems, List.of()),

@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.status;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.node.daemon.meter.Latencies;
+import io.mirrorctl.node.daemon.meter.LatencyHistogram;
 import io.prometheus.metrics.expositionformats.PrometheusTextFormatWriter;
 import io.prometheus.metrics.model.snapshots.GaugeSnapshot;
 import java.io.ByteArrayOutputStream;
@@ -26,7 +26,7 @@ class MetricSampleCollectorTest {
 
   @Test
   void latenciesAreExportedInPrometheusFormat() throws IOException {
-    var latencies = new Latencies();
+    var latencies = new LatencyHistogram();
     latencies.add(10_000); // The upper bound of a bucket is inclusive.
     latencies.add(10_001);
     latencies.add(60_000_000_000L);

@@ -43,7 +43,9 @@ public record ArrayIdentity(
   }
 
   /**
-   * Checks that the disks form a complete array, which can start without the operator's consent to run degraded.
+   * Checks that the disks form a complete array, which can start without the operator's consent to
+   * run degraded.
+   *
    * @throws ArrayException with a message that names the missing members
    */
   public static void checkComplete(List<? extends BlockDevice> devices) throws IOException {

@@ -5,16 +5,16 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskCompatibility;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.EmptySlot;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -22,11 +22,11 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.LocklessBitmap;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.SuperblockFeature;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -36,7 +36,9 @@ import java.util.Locale;
 import java.util.function.IntPredicate;
 
 /**
- * The state that is read from the disks when an array is assembled: which disks are members, and the state of the bitmap. Bitmap bits are read from all in-sync members and from no others. An unnecessary bit only causes an extra copy, whereas a missing bit can lose data.
+ * The state that is read from the disks when an array is assembled: which disks are members, and
+ * the state of the bitmap. Bitmap bits are read from all in-sync members and from no others. An
+ * unnecessary bit only causes an extra copy, whereas a missing bit can lose data.
  */
 public final class Assembly {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -84,8 +86,12 @@ public final class Assembly {
   }
 
   /**
-   * Reads the disks for the node that the cluster port represents. If no other node is using the array, this node is responsible for all bitmap slots; otherwise it is responsible only for its own slot. A standalone node refuses a clustered array unless the options allow it.
-   * @param name the name of the array, which is used to exclude the disks of other arrays when the array may start with missing members
+   * Reads the disks for the node that the cluster port represents. If no other node is using the
+   * array, this node is responsible for all bitmap slots; otherwise it is responsible only for its
+   * own slot. A standalone node refuses a clustered array unless the options allow it.
+   *
+   * @param name the name of the array, which is used to exclude the disks of other arrays when the
+   *     array may start with missing members
    */
   public static Assembly read(
       String name,
@@ -101,11 +107,11 @@ public final class Assembly {
     AssemblyPlan told = AssemblyPlan.of(lineup.candidates(), options, alone);
     RollbackDetection traces = RollbackDetection.read(lineup.candidates());
     AssemblyPlan own = alone && options.force() ? CandidateDisks.rebuildReusedDisks(told) : told;
-    AssemblyPlan plan = alone ? traces.judge(own) : own;
+    AssemblyPlan plan = alone ? traces.excludeRolledBack(own) : own;
     Superblock freshest = plan.freshest();
     if (freshest.raidDisks() > MemberSet.MAX_MEMBERS) {
       throw ArrayException.failed(
-          "the array has %d members, more than %d are not supported"
+          "the array has %d members, but at most %d are supported"
               .formatted(freshest.raidDisks(), MemberSet.MAX_MEMBERS));
     }
     BitmapKind kind = kind(plan);
@@ -166,7 +172,8 @@ public final class Assembly {
   }
 
   /**
-   * Refuses an on-disk layout if it is ambiguous, or if writing to it would damage metadata from newer programs.
+   * Refuses an on-disk layout if it is ambiguous, or if writing to it would damage metadata from
+   * newer programs.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -206,7 +213,7 @@ public final class Assembly {
       if (kind != BitmapKind.NONE
           && !readOnly
           && !(place.state() instanceof MemberState.Faulty)
-          && !own.has(Feature.BITMAP_OFFSET)
+          && !own.has(SuperblockFeature.BITMAP_OFFSET)
           && !hasUnrecordedBitmap(candidate, plan.freshest())) {
         throw ArrayException.failed(
             candidate.disk()
@@ -250,15 +257,15 @@ public final class Assembly {
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
-    return freshest.has(Feature.BITMAP_OFFSET)
-        && !own.has(Feature.BITMAP_OFFSET)
+    return freshest.has(SuperblockFeature.BITMAP_OFFSET)
+        && !own.has(SuperblockFeature.BITMAP_OFFSET)
         && own.events() + 1 == freshest.events()
         && own.dataOffset() == freshest.dataOffset();
   }
 
   private static MemberSet members(AssemblyPlan plan, DiskWatchdog watch) throws ArrayException {
     Superblock freshest = plan.freshest();
-    ImmutableList.Builder<Leg> legs = ImmutableList.builder();
+    ImmutableList.Builder<MirrorLeg> legs = ImmutableList.builder();
     for (AssemblyPlan.Placed place : plan.placed()) {
       CandidateDisk candidate = place.candidate();
       Member member = Member.of(candidate, watch);
@@ -270,13 +277,15 @@ public final class Assembly {
                 .bblogOffset(freshest.bblogOffset())
                 .build());
       }
-      legs.add(new Leg(member, place.role(), place.state()));
+      legs.add(new MirrorLeg(member, place.role(), place.state()));
     }
     return new MemberSet(legs.build(), freshest.raidDisks(), freshest.size(), freshest.events());
   }
 
   /**
-   * Returns the header of slot 0 of an in-sync member, or null. The returned events_cleared is the maximum over all slots of all in-sync members, because bits that any node has cleared count as cleared.
+   * Returns the header of slot 0 of an in-sync member, or null. The returned events_cleared is the
+   * maximum over all slots of all in-sync members, because bits that any node has cleared count as
+   * cleared.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -295,7 +304,8 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether each of this node's bitmap slots can be read from an in-sync member. The bits of an unreadable slot are unknown.
+   * Returns whether each of this node's bitmap slots can be read from an in-sync member. The bits
+   * of an unreadable slot are unknown.
    */
   private static boolean areUsable(
       IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
@@ -311,7 +321,9 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether a member's copy of a bitmap slot can be trusted. A bitmap with a lower event count than its superblock has missed updates. Clustered slots are exempt from this rule, because their event counts lag by design.
+   * Returns whether a member's copy of a bitmap slot can be trusted. A bitmap with a lower event
+   * count than its superblock has missed updates. Clustered slots are exempt from this rule,
+   * because their event counts lag by design.
    */
   private static boolean isUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
@@ -376,7 +388,8 @@ public final class Assembly {
   }
 
   /**
-   * Returns the disks that do not belong to the array, including former members. The content of these disks is not used.
+   * Returns the disks that do not belong to the array, including former members. The content of
+   * these disks is not used.
    */
   public List<BlockDevice> leftOut() {
     return ImmutableList.<BlockDevice>builder()
@@ -436,23 +449,24 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether the array has a bitmap that cannot be fully trusted. In that case, the whole array is resynced, and the bitmap header is marked as stale until all bits are set on the members.
+   * Returns whether the array has a bitmap that cannot be fully trusted. In that case, the whole
+   * array is resynced, and the bitmap header is marked as stale until all bits are set on the
+   * members.
    */
   public boolean isBitmapLost() {
     return bitmapLost;
   }
 
   /**
-   * Returns whether any disk has to be rebuilt even though its own superblock does not indicate this, for example after a rollback to a snapshot.
+   * Returns whether any disk has to be rebuilt even though its own superblock does not indicate
+   * this, for example after a rollback to a snapshot.
    */
   public boolean isAnyOlder() {
     return isAnyOlder;
   }
 
-  /**
-   * Returns the highest trace counter of a bitmap slot on any disk.
-   */
-  public Trace lastTrace(int slot) {
+  /** Returns the highest trace counter of a bitmap slot on any disk. */
+  public WriteTraceCounter lastTrace(int slot) {
     return traces.last(slot);
   }
 
@@ -495,7 +509,7 @@ public final class Assembly {
   private void loadSlots(CandidateDisk candidate, WriteIntentBitmap bitmap) throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (ours.test(slot) && isUsable(candidate, slot, kind)) {
-        SlotStorage.loadSlot(candidate, slot, bitmap, false);
+        BitmapSlotStorage.loadSlot(candidate, slot, bitmap, false);
       }
     }
   }
@@ -508,7 +522,8 @@ public final class Assembly {
    * Clears the slots that this node has adopted. This node's own slot must already hold their bits
    * durably.
    */
-  public void clearAdoptedSlots(MemberWrites writes, int own, long leastTrace) throws IOException {
+  public void clearAdoptedSlots(MemberWriteDispatcher writes, int own, long leastTrace)
+      throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (slot != own && ours.test(slot)) {
         clearSlot(writes, slot, traces.last(slot).next(leastTrace));
@@ -516,13 +531,14 @@ public final class Assembly {
     }
   }
 
-  private void clearSlot(MemberWrites writes, int slot, Trace trace) throws IOException {
+  private void clearSlot(MemberWriteDispatcher writes, int slot, WriteTraceCounter trace)
+      throws IOException {
     BitmapHeader cleared = headerOf(slot);
     writes.toReceivers(leg -> {
       BlockDevice device = leg.member().device();
-      EmptySlot.write(
+      BitmapSlotInitializer.write(
           device,
-          SlotStorage.area(leg.member().superblock(), geometry(), slots()),
+          BitmapSlotStorage.area(leg.member().superblock(), geometry(), slots()),
           slot,
           cleared,
           trace);

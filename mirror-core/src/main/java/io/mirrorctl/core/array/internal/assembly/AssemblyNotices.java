@@ -8,7 +8,9 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import java.util.List;
 
 /**
- * The notices that were raised when an array was assembled. Each notice is reported for as long as it applies. A notice about a disk applies until the disk is back in use or removed. A notice about missing members applies until every role has a member again.
+ * The notices that were raised when an array was assembled. Each notice is reported for as long as
+ * it applies. A notice about a disk applies until the disk is back in use or removed. A notice
+ * about missing members applies until every role has a member again.
  */
 public final class AssemblyNotices {
   /** The prefix of the notice that names the missing members. */

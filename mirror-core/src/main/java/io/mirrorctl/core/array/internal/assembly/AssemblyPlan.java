@@ -5,10 +5,10 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
-import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
@@ -19,12 +19,16 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The role and state of each available disk in an array, determined from the superblocks alone. This class performs no I/O.
+ * The role and state of each available disk in an array, determined from the superblocks alone.
+ * This class performs no I/O.
  *
- * <p>The rules come from mdadm's Assemble.c and the kernel's super_1_validate, but are stricter about split brain.
+ * <p>The rules come from mdadm's Assemble.c and the kernel's super_1_validate, but are stricter
+ * about split brain.
+ *
  * @param freshest the authoritative superblock
  * @param placed every disk that belongs to the array, with its role and state
- * @param superseded the disks whose number now belongs to another disk; these disks are not members, and the role recorded for their old number does not apply to them
+ * @param superseded the disks whose number now belongs to another disk; these disks are not
+ *     members, and the role recorded for their old number does not apply to them
  * @param notices notices for the operator, for example about stale disks
  */
 public record AssemblyPlan(
@@ -41,7 +45,10 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area is maintained}. A program that is unaware of the redo area clears this record on all superblocks before it writes data. A remaining record therefore proves that no such program has written to the array.
+   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area
+   * is maintained}. A program that is unaware of the redo area clears this record on all
+   * superblocks before it writes data. A remaining record therefore proves that no such program has
+   * written to the array.
    */
   public boolean keepsRedo() {
     return placed.stream()
@@ -49,7 +56,10 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums checksums are maintained}. Unlike {@link #keepsRedo}, this method requires the record on all in-sync members. A single member may have been rolled back to an older state, and recomputing checksums unnecessarily does no harm.
+   * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
+   * checksums are maintained}. Unlike {@link #keepsRedo}, this method requires the record on all
+   * in-sync members. A single member may have been rolled back to an older state, and recomputing
+   * checksums unnecessarily does no harm.
    */
   public boolean keepsChecksums() {
     return placed.stream()
@@ -71,7 +81,7 @@ public record AssemblyPlan(
     Superblock freshest =
         Superblock.freshest(candidates.stream().map(CandidateDisk::superblock))
             .orElseThrow(() ->
-                ArrayException.failed("none of the disks is an active member, all are spares"));
+                ArrayException.failed("none of the disks is an active member; all are spares"));
     List<String> notices = new ArrayList<>();
     List<Placed> placed = new ArrayList<>();
     Set<CandidateDisk> superseded = new LinkedHashSet<>();
@@ -105,7 +115,9 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns a copy of this plan with the given disk states and notices. If no disk would remain in sync, this method returns the plan unchanged, because evidence that every disk needs a rebuild is inconclusive.
+   * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
+   * sync, this method returns the plan unchanged, because evidence that every disk needs a rebuild
+   * is inconclusive.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -175,20 +187,21 @@ public record AssemblyPlan(
     return new Placed(candidate, role, activeState(own));
   }
 
-  /**
-   * Returns the number of the disk that has taken over the role of a removed member.
-   */
+  /** Returns the number of the disk that has taken over the role of a removed member. */
   static OptionalInt successor(Superblock own, Superblock freshest) {
     boolean isOut = own.isActive() && freshest.roleOf(own.devNumber()) >= freshest.raidDisks();
     return isOut ? freshest.holders(own.role()).findFirst() : OptionalInt.empty();
   }
 
   /**
-   * Determines the state of a disk whose own superblock records no role. The number of a removed disk is marked as faulty. However, Linux discards that mark and may give the number to another disk, in which case the event counts decide. Linux lets the event counts of spares lag, so in a non-clustered array a disk without a role remains a spare.
+   * Determines the state of a disk whose own superblock records no role. The number of a removed
+   * disk is marked as faulty. However, Linux discards that mark and may give the number to another
+   * disk, in which case the event counts decide. Linux lets the event counts of spares lag, so in a
+   * non-clustered array a disk without a role remains a spare.
    */
   private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
-    if (Superblocks.isAnnouncement(own)) {
+    if (SuperblockWriter.isAnnouncement(own)) {
       return faulty(candidate, "adding this disk was never completed; add it again");
     }
     int role = freshest.roleOf(own.devNumber());
@@ -196,7 +209,8 @@ public record AssemblyPlan(
       return faulty(candidate, "it was a spare, and failed or was removed; add it again");
     }
     boolean hasRole = role < freshest.raidDisks();
-    if (own.events() + 1 < freshest.events() && (hasRole || freshest.has(Feature.CLUSTERED))) {
+    if (own.events() + 1 < freshest.events()
+        && (hasRole || freshest.has(SuperblockFeature.CLUSTERED))) {
       return faulty(
           candidate,
           "stale: it is a spare with events %d, the array continued without it to %d; add it again"
@@ -237,14 +251,14 @@ public record AssemblyPlan(
   /** Returns the state of a member that has a role, according to its own superblock. */
   public static MemberState activeState(Superblock own) {
     boolean unfinished =
-        own.has(Feature.RECOVERY_OFFSET)
+        own.has(SuperblockFeature.RECOVERY_OFFSET)
             && Long.compareUnsigned(own.recoveryOffset(), own.size()) < 0;
-    boolean replacement = own.has(Feature.REPLACEMENT);
+    boolean replacement = own.has(SuperblockFeature.REPLACEMENT);
     if (!unfinished && !replacement) {
       return new MemberState.InSync();
     }
     long offset = unfinished ? own.recoveryOffset() : own.size();
-    boolean byBitmap = unfinished && own.has(Feature.RECOVERY_BITMAP);
+    boolean byBitmap = unfinished && own.has(SuperblockFeature.RECOVERY_BITMAP);
     return new MemberState.Recovering(byBitmap ? 0 : offset, byBitmap, replacement);
   }
 

@@ -15,7 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The opened disks from which an array may be assembled, together with the disks that were excluded. Unusable disks are excluded only if the array is allowed to start without them. This class reads the disks, and {@link AssemblyPlan} determines the role and state of each.
+ * The opened disks from which an array may be assembled, together with the disks that were
+ * excluded. Unusable disks are excluded only if the array is allowed to start without them. This
+ * class reads the disks, and {@link AssemblyPlan} determines the role and state of each.
  */
 final class CandidateDisks {
   private final List<CandidateDisk> candidates = new ArrayList<>();
@@ -103,7 +105,8 @@ final class CandidateDisks {
   }
 
   /**
-   * Excludes the disks of other arrays if the name identifies exactly one array. If the name is ambiguous, {@link AssemblyPlan} later refuses the mix of disks.
+   * Excludes the disks of other arrays if the name identifies exactly one array. If the name is
+   * ambiguous, {@link AssemblyPlan} later refuses the mix of disks.
    */
   private void excludeOtherArrays(String name) {
     Set<UUID> meant =
@@ -125,7 +128,8 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that another member is free of that data. Must be called while no node writes.
+   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that
+   * another member is free of that data. Must be called while no node writes.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();

@@ -7,8 +7,8 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan.Placed;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -16,7 +16,9 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * The members that the freshest superblock expects but that are unavailable or unusable. This class decides whether the array may start without these members.
+ * The members that the freshest superblock expects but that are unavailable or unusable. This class
+ * decides whether the array may start without these members.
+ *
  * @param placed the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
  */
@@ -92,13 +94,16 @@ public record MissingMembers(
   }
 
   /**
-   * Returns whether the array has several roles and each role has an in-sync member that is not a replacement. In that case, no missing disk can have continued without these members. The superblocks of the remaining members record each removal, and the last in-sync member is never removed.
+   * Returns whether the array has several roles and each role has an in-sync member that is not a
+   * replacement. In that case, no missing disk can have continued without these members. The
+   * superblocks of the remaining members record each removal, and the last in-sync member is never
+   * removed.
    */
   private boolean areAllRolesInSync() {
     long held =
         placed.stream()
             .filter(Placed::isInSync)
-            .filter(place -> !place.candidate().superblock().has(Feature.REPLACEMENT))
+            .filter(place -> !place.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
             .mapToInt(Placed::role)
             .distinct()
             .count();
@@ -121,12 +126,13 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member that was being replaced by a disk that is now missing. The replacement may have completed, and the old member's own superblock would not record that.
+   * Returns an available member that was being replaced by a disk that is now missing. The
+   * replacement may have completed, and the old member's own superblock would not record that.
    */
   private Optional<Placed> replacing() {
     return placed.stream()
         .filter(Placed::isInSync)
-        .filter(place -> !place.candidate().superblock().has(Feature.REPLACEMENT))
+        .filter(place -> !place.candidate().superblock().has(SuperblockFeature.REPLACEMENT))
         .filter(place -> freshest.holders(place.role()).anyMatch(numbers::contains))
         .findFirst();
   }

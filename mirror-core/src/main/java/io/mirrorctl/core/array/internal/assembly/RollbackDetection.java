@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -14,12 +14,16 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A detector for disks of an array that were rolled back to an older state, such as a snapshot. The detector compares the {@link Trace} counter of each bitmap slot, because event counts increase only when the array starts and stops.
+ * A detector for disks of an array that were rolled back to an older state, such as a snapshot. The
+ * detector compares the {@link WriteTraceCounter} counter of each bitmap slot, because event counts
+ * increase only when the array starts and stops.
  *
- * <p>A rollback is not detected if the older state dates from the period between the last trace update and a crash, which is at most 5 s. The chunks written in that period are dirty and are resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
+ * <p>A rollback is not detected if the older state dates from the period between the last trace
+ * update and a crash, which is at most 5 s. The chunks written in that period are dirty and are
+ * resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
  */
 public final class RollbackDetection {
-  private final Map<CandidateDisk, List<Trace>> bySlot = new HashMap<>();
+  private final Map<CandidateDisk, List<WriteTraceCounter>> bySlot = new HashMap<>();
 
   /** Reads the traces of all slots of these disks. */
   public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
@@ -31,7 +35,7 @@ public final class RollbackDetection {
   }
 
   private void add(CandidateDisk candidate) throws IOException {
-    List<Trace> found = new ArrayList<>();
+    List<WriteTraceCounter> found = new ArrayList<>();
     for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
       found.add(read(candidate, slot));
     }
@@ -42,31 +46,33 @@ public final class RollbackDetection {
    * Reads one trace. An unreadable trace counts as absent, because an array does not need traces to
    * start.
    */
-  private static Trace read(CandidateDisk candidate, int slot) throws IOException {
+  private static WriteTraceCounter read(CandidateDisk candidate, int slot) throws IOException {
     try {
       return candidate.metadata().readTrace(candidate.device(), slot);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM) {
-        return Trace.NONE;
+        return WriteTraceCounter.NONE;
       }
       throw e;
     }
   }
 
   /** Returns the highest trace of a slot on any disk, so that no trace value is reused. */
-  Trace last(int slot) {
-    return bySlot.values().stream().map(found -> of(found, slot)).reduce(Trace.NONE, Trace::max);
+  WriteTraceCounter last(int slot) {
+    return bySlot.values().stream()
+        .map(found -> of(found, slot))
+        .reduce(WriteTraceCounter.NONE, WriteTraceCounter::max);
   }
 
-  private static Trace of(List<Trace> found, int slot) {
-    return slot < found.size() ? found.get(slot) : Trace.NONE;
+  private static WriteTraceCounter of(List<WriteTraceCounter> found, int slot) {
+    return slot < found.size() ? found.get(slot) : WriteTraceCounter.NONE;
   }
 
   /**
    * Schedules a rebuild of rolled-back disks from the current members. Must be called while no node
    * writes.
    */
-  AssemblyPlan judge(AssemblyPlan plan) {
+  AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
     List<AssemblyPlan.Placed> placed = new ArrayList<>();
     List<String> notices = new ArrayList<>(plan.notices());
     for (AssemblyPlan.Placed place : plan.placed()) {
@@ -109,12 +115,12 @@ public final class RollbackDetection {
   }
 
   private boolean isTraced(CandidateDisk candidate) {
-    return bySlot.get(candidate).stream().anyMatch(Trace::isKnown);
+    return bySlot.get(candidate).stream().anyMatch(WriteTraceCounter::isKnown);
   }
 
   private boolean isOlderInAnySlot(CandidateDisk one, CandidateDisk other) {
-    List<Trace> own = bySlot.get(one);
-    List<Trace> others = bySlot.get(other);
+    List<WriteTraceCounter> own = bySlot.get(one);
+    List<WriteTraceCounter> others = bySlot.get(other);
     return IntStream.range(0, Math.min(own.size(), others.size()))
         .anyMatch(slot -> own.get(slot).isOlderThan(others.get(slot)));
   }
@@ -127,14 +133,15 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether the bitmap of a current member marks every chunk that has changed since the older disk's state. This is the case if none of those bits has been cleared.
+   * Returns whether the bitmap of a current member marks every chunk that has changed since the
+   * older disk's state. This is the case if none of those bits has been cleared.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
-    List<Trace> own = bySlot.get(older);
-    List<Trace> others = bySlot.get(current);
+    List<WriteTraceCounter> own = bySlot.get(older);
+    List<WriteTraceCounter> others = bySlot.get(current);
     boolean isTraced = isTraced(older);
     for (int slot = 0; slot < others.size(); slot++) {
-      Trace mine = of(own, slot);
+      WriteTraceCounter mine = of(own, slot);
       if (isTraced && mine.number() < others.get(slot).cleared()) {
         return false;
       }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.internal.member.SectorSize.Source;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.time.Instant;
 import java.time.temporal.ChronoField;
 import java.util.Comparator;
@@ -23,7 +23,8 @@ final class SectorSizeDetection {
   private SectorSizeDetection() {}
 
   /**
-   * Returns the sector size that the in-sync members record. Linux md's own superblock field takes precedence over the mirrorctl extension.
+   * Returns the sector size that the in-sync members record. Linux md's own superblock field takes
+   * precedence over the mirrorctl extension.
    */
   static Optional<SectorSize> recorded(AssemblyPlan plan) {
     int block = inSync(plan).mapToInt(Superblock::logicalBlockSize).reduce(0, Math::max);
@@ -44,10 +45,14 @@ final class SectorSizeDetection {
   /**
    * Infers the sector size that clients have seen so far, for an array that records no sector size.
    *
-   * <p>Linux presents the largest sector size of the members. Earlier releases of mirrorctl did the same for clustered arrays, but presented 512 bytes for all other arrays. Superblock timestamps with microseconds identify those releases, because Linux and mdadm store whole seconds. If both Linux and an earlier release have used the array, the array keeps 512 bytes.
+   * <p>Linux presents the largest sector size of the members. Earlier releases of mirrorctl did the
+   * same for clustered arrays, but presented 512 bytes for all other arrays. Superblock timestamps
+   * with microseconds identify those releases, because Linux and mdadm store whole seconds. If both
+   * Linux and an earlier release have used the array, the array keeps 512 bytes.
+   *
    * @param trace the latest trace in the array's bitmap
    */
-  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, Trace trace) {
+  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, WriteTraceCounter trace) {
     Superblock freshest = plan.freshest();
     boolean createdByUs = hasMicroseconds(freshest.ctimeInstant());
     boolean updatedByUs = inSync(plan).anyMatch(own -> hasMicroseconds(own.utimeInstant()));

@@ -14,13 +14,15 @@ import java.util.Set;
 import java.util.stream.IntStream;
 
 /**
- * A detector for split brain, in which two groups of members each continued without the other. The detector uses only the superblocks.
+ * A detector for split brain, in which two groups of members each continued without the other. The
+ * detector uses only the superblocks.
  */
 public final class SplitBrainDetection {
   private SplitBrainDetection() {}
 
   /**
-   * Refuses the assembly if two groups of members each continued without the other. Both groups may hold acknowledged writes, and no counter shows which writes should be kept.
+   * Refuses the assembly if two groups of members each continued without the other. Both groups may
+   * hold acknowledged writes, and no counter shows which writes should be kept.
    */
   static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
     String current =
@@ -63,7 +65,10 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns the members in use, and the former members that one of them may have removed. A member can be removed only by another member that its own superblock lists. A disk whose superblock lists none of the returned members has therefore continued on its own. If a listed member is unavailable, that member is assumed to have made the removal.
+   * Returns the members in use, and the former members that one of them may have removed. A member
+   * can be removed only by another member that its own superblock lists. A disk whose superblock
+   * lists none of the returned members has therefore continued on its own. If a listed member is
+   * unavailable, that member is assumed to have made the removal.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -88,7 +93,10 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether this disk and the freshest disk each dropped the other. That is the case if the freshest superblock records an unfinished removal of this disk, and this disk's superblock gives the freshest disk no role. This disk's event count may still be lower, because a change may take several attempts.
+   * Returns whether this disk and the freshest disk each dropped the other. That is the case if the
+   * freshest superblock records an unfinished removal of this disk, and this disk's superblock
+   * gives the freshest disk no role. This disk's event count may still be lower, because a change
+   * may take several attempts.
    */
   private static boolean continuedInstead(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
@@ -102,7 +110,9 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether a disk may have been used on its own since it left the array. That is the case if the disk's superblock lists no other member, or lists no member in the roles that are now in sync.
+   * Returns whether a disk may have been used on its own since it left the array. That is the case
+   * if the disk's superblock lists no other member, or lists no member in the roles that are now in
+   * sync.
    */
   public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

@@ -1,7 +1,10 @@
 /**
  * Determines which array a list of stopped disks forms, and which of the disks hold current data.
  *
- * <p>{@link Assembly} reads the disks, and {@link AssemblyPlan} assigns their roles. {@link MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing, diverged and outdated members. {@link ArrayIdentity} holds the properties that nodes compare before they share an array.
+ * <p>{@link Assembly} reads the disks, and {@link AssemblyPlan} assigns their roles. {@link
+ * MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing,
+ * diverged and outdated members. {@link ArrayIdentity} holds the properties that nodes compare
+ * before they share an array.
  *
  * <p>Not API: may change in any release.
  */

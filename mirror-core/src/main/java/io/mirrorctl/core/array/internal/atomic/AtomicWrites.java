@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.atomic;
 import static io.mirrorctl.core.array.internal.member.IoTask.uninterruptibly;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.ArrayData;
 import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.AtomicWriter;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.block.AlignedBuffers;
@@ -20,38 +20,45 @@ import java.nio.ByteBuffer;
 import java.util.Optional;
 
 /**
- * The implementation of atomic writes, which take effect completely or not at all: for every reader, on every member, and after a power failure.
+ * The implementation of atomic writes, which take effect completely or not at all: for every
+ * reader, on every member, and after a power failure.
  *
- * <p>An atomic write stores the data in the array's {@link RedoArea}, writes the data in place, and then clears the redo record. Each step is durable before the next one begins. The range stays locked until the record is cleared, because a replay of the write could otherwise overwrite newer data.
+ * <p>An atomic write stores the data in the array's {@link RedoArea}, writes the data in place, and
+ * then clears the redo record. Each step is durable before the next one begins. The range stays
+ * locked until the record is cleared, because a replay of the write could otherwise overwrite newer
+ * data.
  *
- * <p>The previous content of the range is read first, so that it can be restored if the write fails. An atomic write therefore fails on a block that no member can read, until an ordinary write has rewritten that block.
+ * <p>The previous content of the range is read first, so that it can be restored if the write
+ * fails. An atomic write therefore fails on a block that no member can read, until an ordinary
+ * write has rewritten that block.
  */
 public final class AtomicWrites implements AtomicWriter {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /**
-   * A lease that is always valid. An atomic write that has started uses this lease, so that the write continues even if its client disconnects.
+   * A lease that is always valid. An atomic write that has started uses this lease, so that the
+   * write continues even if its client disconnects.
    */
   private static final ClientLease BEGUN = new ClientLease(() -> true);
 
-  private final RedoReservation redo;
+  private final RedoAreaReservation redo;
   private final String name;
   private final RangeLock ranges;
   private final ArrayHalt halt;
   private final ClusterPort cluster;
   private final Env env;
-  private final ArrayData data;
+  private final ArrayIoPath data;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final int own;
 
   public AtomicWrites(
-      RedoReservation redo,
+      RedoAreaReservation redo,
       String name,
       RangeLock ranges,
       ArrayHalt halt,
       ClusterPort cluster,
       Env env,
-      ArrayData data) {
+      ArrayIoPath data) {
     this.redo = redo;
     this.name = name;
     this.ranges = ranges;

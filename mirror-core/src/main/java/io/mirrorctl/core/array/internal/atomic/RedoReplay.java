@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.atomic;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.ReadOverlay;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -16,11 +16,15 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The recovery step that completes the atomic writes that a crash interrupted. The replay runs when an array starts and no other node is using the array. A program that is unaware of atomic writes may have used the array since the crash. Such a program may have written newer data to the same ranges, and its own data to the redo area. After such use, nothing is replayed, and any partly applied write is reported.
+ * The recovery step that completes the atomic writes that a crash interrupted. The replay runs when
+ * an array starts and no other node is using the array. A program that is unaware of atomic writes
+ * may have used the array since the crash. Such a program may have written newer data to the same
+ * ranges, and its own data to the redo area. After such use, nothing is replayed, and any partly
+ * applied write is reported.
  */
 public final class RedoReplay {
-  private final RedoReservation redo;
-  private final ArrayData data;
+  private final RedoAreaReservation redo;
+  private final ArrayIoPath data;
   private final ArrayOptions options;
   private final ClusterPort cluster;
   private final List<String> notices = new ArrayList<>();
@@ -29,7 +33,7 @@ public final class RedoReplay {
   private final List<InterruptedWrite> interruptedWrites = new ArrayList<>();
 
   public RedoReplay(
-      RedoReservation redo, ArrayOptions options, ClusterPort cluster, ArrayData data) {
+      RedoAreaReservation redo, ArrayOptions options, ClusterPort cluster, ArrayIoPath data) {
     this.redo = redo;
     this.data = data;
     this.options = options;
@@ -64,7 +68,8 @@ public final class RedoReplay {
   }
 
   /**
-   * Starts using the redo area of an array that other nodes are already using. Those nodes, rather than this one, complete the interrupted writes of dead nodes.
+   * Starts using the redo area of an array that other nodes are already using. Those nodes, rather
+   * than this one, complete the interrupted writes of dead nodes.
    */
   private void join() throws IOException {
     redo.hide(
@@ -139,7 +144,8 @@ public final class RedoReplay {
   }
 
   /**
-   * Returns whether the redo area can be used. An unusable area is exposed to clients, as it will be on nodes that join later.
+   * Returns whether the redo area can be used. An unusable area is exposed to clients, as it will
+   * be on nodes that join later.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
@@ -162,7 +168,8 @@ public final class RedoReplay {
   }
 
   /**
-   * Clears all redo slots, because a member that was not read may still hold a record. Returns false if clearing fails, in which case the area must be treated as invalid.
+   * Clears all redo slots, because a member that was not read may still hold a record. Returns
+   * false if clearing fails, in which case the area must be treated as invalid.
    */
   private boolean areCleared(RedoArea area) throws IOException {
     try {
@@ -177,7 +184,9 @@ public final class RedoReplay {
   }
 
   /**
-   * Reclaims the redo area after another program has used the array and treated the area as ordinary data. An empty area is reserved again. An area that contains data is exposed to clients.
+   * Reclaims the redo area after another program has used the array and treated the area as
+   * ordinary data. An empty area is reserved again. An area that contains data is exposed to
+   * clients.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;

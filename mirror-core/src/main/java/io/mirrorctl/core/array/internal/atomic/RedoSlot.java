@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.atomic;
 
 import com.google.common.hash.HashCode;
 import com.google.common.hash.Hashing;
-import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.RedoArea;
@@ -14,18 +14,19 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold the lock on the slot's {@link #range}.
+ * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold
+ * the lock on the slot's {@link #range}.
  */
 final class RedoSlot {
   /** A block of zeroes. Its position must not be changed. */
   static final ByteBuffer ZEROES = ByteBuffer.allocate(RedoArea.BLOCK_BYTES).asReadOnlyBuffer();
 
-  private final ArrayData data;
+  private final ArrayIoPath data;
   private final RedoArea area;
   private final int number;
   private final UUID array;
 
-  RedoSlot(ArrayData data, RedoArea area, int number, UUID array) {
+  RedoSlot(ArrayIoPath data, RedoArea area, int number, UUID array) {
     this.data = data;
     this.area = area;
     this.number = number;
@@ -83,7 +84,9 @@ final class RedoSlot {
   }
 
   /**
-   * Passes the stored write to the handler like {@link #read}, but first copies the record to all members. A caller that replays the write needs these copies, because the member that was read may have the only copy and could fail during the replay.
+   * Passes the stored write to the handler like {@link #read}, but first copies the record to all
+   * members. A caller that replays the write needs these copies, because the member that was read
+   * may have the only copy and could fail during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);

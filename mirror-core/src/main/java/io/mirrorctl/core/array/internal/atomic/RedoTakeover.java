@@ -2,9 +2,9 @@ package io.mirrorctl.core.array.internal.atomic;
 
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -15,16 +15,22 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The takeover step that completes the atomic writes of dead nodes in an array that other nodes are still using. The ranges of those writes remain blocked until the writes are complete, so this class never waits for another node. An operation that would have to wait fails instead, and the caller retries the operation.
+ * The takeover step that completes the atomic writes of dead nodes in an array that other nodes are
+ * still using. The ranges of those writes remain blocked until the writes are complete, so this
+ * class never waits for another node. An operation that would have to wait fails instead, and the
+ * caller retries the operation.
  */
 public final class RedoTakeover {
   private final RangeLock ranges;
-  private final SuspendList suspended;
-  private final RedoReservation redo;
-  private final ArrayData data;
+  private final SuspendedWriteRanges suspended;
+  private final RedoAreaReservation redo;
+  private final ArrayIoPath data;
 
   public RedoTakeover(
-      RedoReservation redo, RangeLock ranges, SuspendList suspended, ArrayData data) {
+      RedoAreaReservation redo,
+      RangeLock ranges,
+      SuspendedWriteRanges suspended,
+      ArrayIoPath data) {
     this.ranges = ranges;
     this.suspended = suspended;
     this.redo = redo;
@@ -66,7 +72,8 @@ public final class RedoTakeover {
   }
 
   /**
-   * Fails if another node is copying the range. Waiting could deadlock, because the copying node may need the cluster token to continue, and the caller holds the token.
+   * Fails if another node is copying the range. Waiting could deadlock, because the copying node
+   * may need the cluster token to continue, and the caller holds the token.
    */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

@@ -10,17 +10,17 @@ import io.mirrorctl.core.array.Checksums.Status;
 import io.mirrorctl.core.array.Checksums.Verify;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.IoTask;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.CommandLock;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -39,57 +39,64 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
- * The manager of an array's checksums, which turns them on and off. Checksums identify the correct copy when the members differ; see docs/protocols/checksums.md.
+ * The manager of an array's checksums, which turns them on and off. Checksums identify the correct
+ * copy when the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label stored after the array's data records that checksums are enabled. The checksums are valid as long as the superblocks of all in-sync members state that the program that wrote them maintains checksums. Linux and earlier releases rewrite the superblocks before they write data. Using the array with either program therefore invalidates the checksums, which are then recomputed.
+ * <p>A label stored after the array's data records that checksums are enabled. The checksums are
+ * valid as long as the superblocks of all in-sync members state that the program that wrote them
+ * maintains checksums. Linux and earlier releases rewrite the superblocks before they write data.
+ * Using the array with either program therefore invalidates the checksums, which are then
+ * recomputed.
  *
- * <p>Threading: any thread. The thread that turns checksums on or off holds the permit to copy data and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while their I/O is paused.
+ * <p>Threading: any thread. The thread that turns checksums on or off holds the permit to copy data
+ * and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while
+ * their I/O is paused.
  */
 public final class ArrayChecksums implements ChecksumControl {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
 
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final UUID uuid;
   private final BitmapKind kind;
   private final MemberChanges members;
   private final IoGate gate;
   private final RangeLock ranges;
-  private final SyncGate syncGate;
+  private final SyncThreadGate syncGate;
   private final CommandLock commands;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
   private final Env env;
-  private final ActiveChecksumsFactory factory;
-  private final Superblocks superblocks;
+  private final ChecksumComponentsFactory factory;
+  private final SuperblockWriter superblocks;
   private final CorruptionReporter wrongData;
   private final DamageLog damage;
-  private final Reconciler reconciler;
+  private final MemberCopyReconciler reconciler;
   private final ChecksumMaintenance work;
-  private volatile Optional<ActiveChecksums> kept = Optional.empty();
+  private volatile Optional<ChecksumComponents> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
   /** Whether another node has proposed a change, so that the label has to be read again. */
   private volatile boolean labelMayChange;
 
   public ArrayChecksums(
-      ArrayAccess access,
+      ArrayAccessMode access,
       UUID uuid,
       BitmapKind kind,
       MemberChanges members,
       IoGate gate,
       RangeLock ranges,
-      SyncGate syncGate,
+      SyncThreadGate syncGate,
       CommandLock commands,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      Superblocks superblocks,
+      SuperblockWriter superblocks,
       Consumer<ArrayEvent> events,
       ClusterPort cluster,
       Env env,
-      DamageStorage damageStorage,
-      ActiveChecksumsFactory factory) {
+      DamageRecordStorage damageStorage,
+      ChecksumComponentsFactory factory) {
     this.access = access;
     this.uuid = uuid;
     this.kind = kind;
@@ -112,12 +119,12 @@ public final class ArrayChecksums implements ChecksumControl {
             access.isReadOnly(),
             () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
             env);
-    this.reconciler = new Reconciler(bitmap, damage, cluster.isShared());
+    this.reconciler = new MemberCopyReconciler(bitmap, damage, cluster.isShared());
     this.wrongData = new CorruptionReporter(access.name(), events, env.ticker(), damage);
     this.work = new ChecksumMaintenance(bitmap, cluster, this);
   }
 
-  public Optional<ActiveChecksums> kept() {
+  public Optional<ChecksumComponents> kept() {
     return kept;
   }
 
@@ -125,7 +132,7 @@ public final class ArrayChecksums implements ChecksumControl {
     return damage;
   }
 
-  public Reconciler reconciler() {
+  public MemberCopyReconciler reconciler() {
     return reconciler;
   }
 
@@ -166,7 +173,7 @@ public final class ArrayChecksums implements ChecksumControl {
     return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
   }
 
-  private ActiveChecksums createComponents(ChecksumArea area) {
+  private ChecksumComponents createComponents(ChecksumArea area) {
     return factory.create(area, wrongData);
   }
 
@@ -227,7 +234,7 @@ public final class ArrayChecksums implements ChecksumControl {
             + enableHint();
   }
 
-  private void load(ActiveChecksums on, boolean isAlone) throws IOException {
+  private void load(ChecksumComponents on, boolean isAlone) throws IOException {
     List<Integer> adopted = isAlone ? otherSlots() : List.of();
     on.keeper().load(cluster.slot());
     for (int slot : adopted) {
@@ -246,7 +253,9 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums stay off unless all in-sync members have the label. Otherwise, a disk that was offline or a spare when checksums were turned off could turn them on again.
+   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
+   * stay off unless all in-sync members have the label. Otherwise, a disk that was offline or a
+   * spare when checksums were turned off could turn them on again.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
@@ -280,7 +289,7 @@ public final class ArrayChecksums implements ChecksumControl {
     runExclusively(() -> {
       checkOn(valuesPerPage);
       if (kept.isPresent()) {
-        ActiveChecksums on = kept.get();
+        ChecksumComponents on = kept.get();
         cluster.changeChecksums(
             0,
             () -> {
@@ -323,7 +332,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   private void checkSpace(ChecksumArea area) throws IOException {
-    for (Leg leg : members.current().legs()) {
+    for (MirrorLeg leg : members.current().legs()) {
       long room =
           leg.isFaulty()
               ? area.end()
@@ -345,7 +354,8 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Turns checksums on. All checksum pages are durably marked as outdated before the superblocks declare that unmarked pages are valid.
+   * Turns checksums on. All checksum pages are durably marked as outdated before the superblocks
+   * declare that unmarked pages are valid.
    */
   private void start(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
@@ -353,7 +363,7 @@ public final class ArrayChecksums implements ChecksumControl {
 
   private void enable(ChecksumArea area, Verify reads) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
-    ActiveChecksums on = createComponents(area);
+    ChecksumComponents on = createComponents(area);
     on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
     on.keeper().replace(otherSlots());
     on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
@@ -372,11 +382,12 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Turns checksums off. Writes continue to mark their checksum pages as outdated until no superblock declares the checksums valid.
+   * Turns checksums off. Writes continue to mark their checksum pages as outdated until no
+   * superblock declares the checksums valid.
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
-        kept.map(ActiveChecksums::area).or(() -> findLabel().map(Label::area));
+        kept.map(ChecksumComponents::area).or(() -> findLabel().map(Label::area));
     if (area.isPresent()) {
       cluster.changeChecksums(0, () -> disable(area.get()));
     }
@@ -386,7 +397,7 @@ public final class ArrayChecksums implements ChecksumControl {
     try {
       superblocks.keepsChecksums(Optional.empty());
       members.change(set -> set);
-      Optional<ActiveChecksums> was = kept;
+      Optional<ChecksumComponents> was = kept;
       try (var _ = ranges.acquire(WHOLE_ARRAY)) {
         kept = Optional.empty();
       }
@@ -395,7 +406,7 @@ public final class ArrayChecksums implements ChecksumControl {
       gate.resume();
       createComponents(area).storage().writeLabel(Optional.empty());
     } finally {
-      superblocks.keepsChecksums(kept.map(ActiveChecksums::area));
+      superblocks.keepsChecksums(kept.map(ChecksumComponents::area));
     }
   }
 
@@ -412,10 +423,11 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Grows the array, and moves the checksum area if the array has one. The caller holds the permit to copy data.
+   * Grows the array, and moves the checksum area if the array has one. The caller holds the permit
+   * to copy data.
    */
   public void whileGrowing(long sectors, IoTask grow) throws IOException {
-    ActiveChecksums on = kept.orElse(null);
+    ChecksumComponents on = kept.orElse(null);
     if (on == null) {
       grow.run();
       return;
@@ -432,7 +444,7 @@ public final class ArrayChecksums implements ChecksumControl {
               + " try again");
     }
     var move =
-        new ChecksumMove(
+        new ChecksumAreaRelocator(
             on, env.io(), members, writes, uuid, cluster.slot(), new Label(next, verifiesAll()));
     on.keeper().freeze(true);
     try {
@@ -450,7 +462,9 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Shrinks the array. All checksums are recomputed, because the space for the new checksum area holds client data until the size has changed. A crash during the operation leaves checksums off, and the next assembly reports that.
+   * Shrinks the array. All checksums are recomputed, because the space for the new checksum area
+   * holds client data until the size has changed. A crash during the operation leaves checksums
+   * off, and the next assembly reports that.
    */
   public void whileShrinking(IoTask resize) throws IOException {
 
@@ -469,10 +483,11 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, including the checksum area if checksums are enabled.
+   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, including
+   * the checksum area if checksums are enabled.
    */
   public long largestArray(long roomSectors) {
-    return kept.map(ActiveChecksums::area)
+    return kept.map(ChecksumComponents::area)
         .map(area ->
             ChecksumArea.largestArray(
                     roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
@@ -524,7 +539,7 @@ public final class ArrayChecksums implements ChecksumControl {
   @Override
   public OptionalInt prepareChange(long neededSectors) throws IOException {
     labelMayChange = true;
-    for (Leg leg : members.current().notFaulty()) {
+    for (MirrorLeg leg : members.current().notFaulty()) {
       if (neededSectors > 0 && leg.member().measureDataSectors() < neededSectors) {
         return OptionalInt.of(leg.member().devNumber());
       }
@@ -564,11 +579,11 @@ public final class ArrayChecksums implements ChecksumControl {
           on.table().grow(on.area().resized(bytes), false);
           on.coverage().markedByPeer(firstNewPage);
         });
-    superblocks.keepsChecksums(kept.map(ActiveChecksums::area));
+    superblocks.keepsChecksums(kept.map(ChecksumComponents::area));
   }
 
   private void beginMarking(ChecksumArea area) {
-    ActiveChecksums on = createComponents(area);
+    ChecksumComponents on = createComponents(area);
     on.coverage().markedByPeer(0);
     kept = Optional.of(on);
     // Writes that are waiting at the I/O gate were prepared without checksums.
@@ -576,10 +591,11 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Adopts the marks of a slot whose node can no longer write. A mark flags a checksum page as outdated.
+   * Adopts the marks of a slot whose node can no longer write. A mark flags a checksum page as
+   * outdated.
    */
   public void adopt(int slot) throws IOException {
-    ActiveChecksums on = kept.orElse(null);
+    ChecksumComponents on = kept.orElse(null);
     if (on != null) {
       on.keeper().load(slot);
       on.keeper().replace(List.of(slot));
@@ -588,9 +604,11 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Adopts any outdated-page marks in unused slots, and rescans the checksum coverage. The dead node may have been running a {@link ChecksumMove} that overwrote pages and the marks of unused slots.
+   * Adopts any outdated-page marks in unused slots, and rescans the checksum coverage. The dead
+   * node may have been running a {@link ChecksumAreaRelocator} that overwrote pages and the marks
+   * of unused slots.
    */
-  private void recoverFromMove(ActiveChecksums on) throws IOException {
+  private void recoverFromMove(ChecksumComponents on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
     for (int unused : otherSlots()) {
       if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
@@ -606,7 +624,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * ChecksumWriter#copyFrom} does, and writes the label last.
    */
   public int copyFrom(int page) throws IOException {
-    ActiveChecksums on = kept.orElse(null);
+    ChecksumComponents on = kept.orElse(null);
     if (on == null) {
       return -1;
     }
@@ -618,10 +636,11 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Writes this node's marks of outdated checksum pages to the members. Must be called before the flush that precedes the clearing of bitmap bits.
+   * Writes this node's marks of outdated checksum pages to the members. Must be called before the
+   * flush that precedes the clearing of bitmap bits.
    */
   public void writeMarks() throws IOException {
-    ActiveChecksums on = kept.orElse(null);
+    ChecksumComponents on = kept.orElse(null);
     if (on != null) {
       on.keeper().writeMarks();
     }

@@ -4,35 +4,41 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
 import io.mirrorctl.core.checksum.ChecksumTable;
-import io.mirrorctl.core.checksum.ReadHints;
+import io.mirrorctl.core.checksum.ReadChecksumCache;
 import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A tracker of how much of an array has checksums. The tracker polls the marks with which other nodes flag checksum pages as outdated. It also scans the stored pages once for blocks without a checksum, so that the missing checksums can be computed. Blocks lack a checksum after partial writes by earlier releases, or if their page is damaged on all members.
+ * A tracker of how much of an array has checksums. The tracker polls the marks with which other
+ * nodes flag checksum pages as outdated. It also scans the stored pages once for blocks without a
+ * checksum, so that the missing checksums can be computed. Blocks lack a checksum after partial
+ * writes by earlier releases, or if their page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
 final class ChecksumCoverage {
   /**
-   * The maximum number of pages that one scan step reads again because other nodes have stored them.
+   * The maximum number of pages that one scan step reads again because other nodes have stored
+   * them.
    */
   private static final int MAX_REREADS = 64;
 
   private final int ownSlot;
   private final ChecksumTable table;
   private final ChecksumStorage storage;
-  private final ReadHints hints;
+  private final ReadChecksumCache hints;
 
   /**
-   * The pages that other nodes had marked as outdated at the last poll. Guarded by this object's monitor.
+   * The pages that other nodes had marked as outdated at the last poll. Guarded by this object's
+   * monitor.
    */
   private final BitSet peerMarks = new BitSet();
 
   /**
-   * The pages that other nodes have stored since this node last counted the checksums in those pages.
+   * The pages that other nodes have stored since this node last counted the checksums in those
+   * pages.
    */
   private final BitSet changed = new BitSet();
 
@@ -40,16 +46,15 @@ final class ChecksumCoverage {
   private int nextMarkBlock;
   private int nextPage;
 
-  ChecksumCoverage(int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadHints hints) {
+  ChecksumCoverage(
+      int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadChecksumCache hints) {
     this.ownSlot = ownSlot;
     this.table = table;
     this.storage = storage;
     this.hints = hints;
   }
 
-  /**
-   * Reads the next block of the marks with which other nodes flag pages as outdated.
-   */
+  /** Reads the next block of the marks with which other nodes flag pages as outdated. */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();
     pollMarks(nextMarkBlock++);
@@ -77,9 +82,7 @@ final class ChecksumCoverage {
     }
   }
 
-  /**
-   * Records that another node has marked the given page and all later pages as outdated.
-   */
+  /** Records that another node has marked the given page and all later pages as outdated. */
   synchronized void markedByPeer(int firstPage) {
     peerMarks.set(firstPage, table.area().pages());
   }
@@ -122,7 +125,8 @@ final class ChecksumCoverage {
   }
 
   /**
-   * Returns the number of bytes that have checksums. A page that another node has marked as outdated counts as uncovered.
+   * Returns the number of bytes that have checksums. A page that another node has marked as
+   * outdated counts as uncovered.
    */
   synchronized long coveredBytes() {
     ChecksumArea area = table.area();
@@ -131,7 +135,8 @@ final class ChecksumCoverage {
   }
 
   /**
-   * Returns whether no node has checksums left to compute. Blocks whose copies differ get no checksum.
+   * Returns whether no node has checksums left to compute. Blocks whose copies differ get no
+   * checksum.
    */
   synchronized boolean isComplete() {
     return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;

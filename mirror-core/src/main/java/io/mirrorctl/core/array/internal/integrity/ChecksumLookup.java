@@ -4,7 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.ChecksumControl;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
@@ -23,14 +23,18 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * A lookup for the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to obtain, but a mismatch with an expected checksum only suggests corruption. {@linkplain #authoritative Authoritative} checksums are read again from all members, and may be used to repair data.
+ * A lookup for the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to
+ * obtain, but a mismatch with an expected checksum only suggests corruption. {@linkplain
+ * #authoritative Authoritative} checksums are read again from all members, and may be used to
+ * repair data.
  *
- * <p>Threading: any thread, outside the I/O gate. On a shared array, the caller holds the permit to copy data, and the cache was cleared when the permit was acquired.
+ * <p>Threading: any thread, outside the I/O gate. On a shared array, the caller holds the permit to
+ * copy data, and the cache was cleared when the permit was acquired.
  */
 public final class ChecksumLookup {
 
   private final MemberChanges members;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
 
   private final WriteIntentBitmap bitmap;
@@ -38,8 +42,8 @@ public final class ChecksumLookup {
   private final ChecksumStorage storage;
   private final Lock readingPages;
 
-  private final PageReadThrottle throttle;
-  private final PeerWrites peers;
+  private final ChecksumPageReadThrottle throttle;
+  private final PeerWrittenBlockFinder peers;
 
   /**
    * Creates a lookup for the given table.
@@ -48,7 +52,7 @@ public final class ChecksumLookup {
    */
   ChecksumLookup(
       MemberChanges members,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
       Env env,
@@ -64,8 +68,8 @@ public final class ChecksumLookup {
     this.table = table;
     this.storage = storage;
     this.readingPages = readingPages;
-    this.throttle = new PageReadThrottle(env.ticker());
-    this.peers = new PeerWrites(cluster, bitmap, storage);
+    this.throttle = new ChecksumPageReadThrottle(env.ticker());
+    this.peers = new PeerWrittenBlockFinder(cluster, bitmap, storage);
   }
 
   /**
@@ -106,7 +110,7 @@ public final class ChecksumLookup {
     }
     long began = throttle.begin();
     Map<Integer, Page> pages =
-        read(range, isFollowed(range) ? PageReadThrottle.READ_AHEAD : 1, forClient);
+        read(range, isFollowed(range) ? ChecksumPageReadThrottle.READ_AHEAD : 1, forClient);
     pages.replaceAll(table::cacheIfAbsent);
     BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
     throttle.end(began);
@@ -114,8 +118,11 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the array is shared, a resync window.
-   * @param isFinal whether to exclude blocks that other nodes have written. Excluding those blocks requires a cluster lock, and must be done before a copy is declared incorrect
+   * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the
+   * array is shared, a resync window.
+   *
+   * @param isFinal whether to exclude blocks that other nodes have written. Excluding those blocks
+   *     requires a cluster lock, and must be done before a copy is declared incorrect
    */
   BlockChecksums authoritative(SectorRange range, boolean isFinal) throws IOException {
     List<SectorRange> written = isFinal ? peers.in(clampToArray(range)) : List.of();
@@ -165,7 +172,10 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Removes the checksums of blocks whose data may have changed without new checksums being recorded. These are the blocks in chunks that need a resync and, after a failed flush, all blocks. This method must be called after the checksums are obtained, because a resync discards the checksums of a chunk before it records the chunk as in sync.
+   * Removes the checksums of blocks whose data may have changed without new checksums being
+   * recorded. These are the blocks in chunks that need a resync and, after a failed flush, all
+   * blocks. This method must be called after the checksums are obtained, because a resync discards
+   * the checksums of a chunk before it records the chunk as in sync.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

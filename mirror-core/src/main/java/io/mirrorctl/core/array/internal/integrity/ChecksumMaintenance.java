@@ -14,17 +14,26 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * The background maintenance of checksums. The maintenance stores <em>notes</em>, which are checksums that exist only in memory, in their pages. It also computes the checksums of stale blocks and unknown pages from the data, which is called <em>filling</em>. The resync package decides when and how fast pages are filled.
+ * The background maintenance of checksums. The maintenance stores <em>notes</em>, which are
+ * checksums that exist only in memory, in their pages. It also computes the checksums of stale
+ * blocks and unknown pages from the data, which is called <em>filling</em>. The resync package
+ * decides when and how fast pages are filled.
  *
- * <p>On a shared array, each node fills the pages that it has marked as outdated. A <em>turn</em> is the period in which a node holds the permit to copy data. The node stores each page in the same turn in which it filled the page, so pages are stored in the order in which their data was read. If a stored page does not reflect a write, the node that performed the write still has the page marked as outdated.
+ * <p>On a shared array, each node fills the pages that it has marked as outdated. A <em>turn</em>
+ * is the period in which a node holds the permit to copy data. The node stores each page in the
+ * same turn in which it filled the page, so pages are stored in the order in which their data was
+ * read. If a stored page does not reflect a write, the node that performed the write still has the
+ * page marked as outdated.
  *
- * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may be called from any thread.
+ * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may
+ * be called from any thread.
  */
 public final class ChecksumMaintenance {
   private static final System.Logger LOG = System.getLogger(ChecksumMaintenance.class.getName());
 
   /**
-   * The divisor that limits the time spent on storing pages while clients are active. The limit is the interval between two ticks divided by this number.
+   * The divisor that limits the time spent on storing pages while clients are active. The limit is
+   * the interval between two ticks divided by this number.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -45,7 +54,8 @@ public final class ChecksumMaintenance {
   private final ArrayChecksums checksums;
 
   /**
-   * The pages that received computed checksums since this node acquired the permit to copy data, and that have not been stored yet. Guarded by the set's own monitor.
+   * The pages that received computed checksums since this node acquired the permit to copy data,
+   * and that have not been stored yet. Guarded by the set's own monitor.
    */
   private final Set<Integer> computedPages = new HashSet<>();
 
@@ -79,14 +89,15 @@ public final class ChecksumMaintenance {
         .flatMap(kept -> unfilled(kept, from, sectors, page -> isDue(kept, page)));
   }
 
-  private boolean isDue(ActiveChecksums kept, int page) {
+  private boolean isDue(ChecksumComponents kept, int page) {
     return kept.keeper().isIdle(page)
         || kept.table().isOverdue(page)
         || (!cluster.isShared() && kept.table().isUnknown(page));
   }
 
   /**
-   * Returns the first range of blocks with stale checksums at or after {@code from}. Only pages that also contain valid checksums are considered.
+   * Returns the first range of blocks with stale checksums at or after {@code from}. Only pages
+   * that also contain valid checksums are considered.
    */
   public Optional<SectorRange> stale(long from) {
     return checksums
@@ -95,7 +106,7 @@ public final class ChecksumMaintenance {
   }
 
   private Optional<SectorRange> unfilled(
-      ActiveChecksums kept, long from, long sectors, IntPredicate due) {
+      ChecksumComponents kept, long from, long sectors, IntPredicate due) {
     if (!kept.keeper().mayStore()) {
       return Optional.empty();
     }
@@ -125,25 +136,28 @@ public final class ChecksumMaintenance {
   public long startOfPage(long sector) {
     return checksums
         .kept()
-        .map(ActiveChecksums::area)
+        .map(ChecksumComponents::area)
         .filter(area -> sector < area.rangeOf(area.pages() - 1).end())
         .map(area -> area.rangeOf(area.firstPage(SectorRange.ofLength(sector, 1))).start())
         .orElse(sector);
   }
 
   /**
-   * Starts a turn, which is the period in which this node holds the permit to copy or compare data. Clears the cache, because other nodes may have changed pages.
+   * Starts a turn, which is the period in which this node holds the permit to copy or compare data.
+   * Clears the cache, because other nodes may have changed pages.
    */
   public void beginTurn() {
     checksums.kept().ifPresent(kept -> kept.table().clearCache());
   }
 
   /**
-   * Records checksums that were computed from the data. The caller has locked the range and has called {@link #beginTurn}.
+   * Records checksums that were computed from the data. The caller has locked the range and has
+   * called {@link #beginTurn}.
+   *
    * @param before the checksums that were expected for the range
    */
   public void recordComputed(
-      ActiveChecksums kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
+      ChecksumComponents kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
     if (kept.keeper().mayStore()) {
       Set<Integer> pages = kept.table().learn(kept.lookup().retainValid(range, read), before);
       synchronized (computedPages) {
@@ -153,10 +167,11 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Stores the checksums computed since {@link #beginTurn}, if enough pages have accumulated. Must be called after one range is finished and before the next is started.
+   * Stores the checksums computed since {@link #beginTurn}, if enough pages have accumulated. Must
+   * be called after one range is finished and before the next is started.
    */
   public void checkpoint() throws IOException {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     boolean isMuch;
     synchronized (computedPages) {
       isMuch = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
@@ -167,10 +182,11 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Stores the checksums computed since {@link #beginTurn}. Must be called before the permit to copy data is released.
+   * Stores the checksums computed since {@link #beginTurn}. Must be called before the permit to
+   * copy data is released.
    */
   public void endTurn() throws IOException {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     try {
       if (kept != null) {
         storeComputed(kept);
@@ -182,7 +198,7 @@ public final class ChecksumMaintenance {
     }
   }
 
-  private void storeComputed(ActiveChecksums kept) throws IOException {
+  private void storeComputed(ChecksumComponents kept) throws IOException {
     Set<Integer> pages;
     synchronized (computedPages) {
       pages = Set.copyOf(computedPages);
@@ -192,11 +208,14 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A checksum page whose bitmap bits are set would be invalid after a crash, so such a page is stored only to free memory.
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A
+   * checksum page whose bitmap bits are set would be invalid after a crash, so such a page is
+   * stored only to free memory.
+   *
    * @param besideClients whether clients have issued requests since the previous call
    */
   public void tick(boolean besideClients) throws IOException {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     if (kept == null) {
       return;
     }
@@ -221,10 +240,12 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Writes pending checksum state when the array stops. Must be called after all client requests and checksum computations have ended. If the write fails, the affected pages stay marked as outdated.
+   * Writes pending checksum state when the array stops. Must be called after all client requests
+   * and checksum computations have ended. If the write fails, the affected pages stay marked as
+   * outdated.
    */
   public void stop() {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     if (kept == null) {
       return;
     }

@@ -3,16 +3,16 @@ package io.mirrorctl.core.array.internal.integrity;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
@@ -41,7 +41,9 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The component that reads and writes the {@link ChecksumArea} on the members. The area is read from all in-sync members, because any one member may have lost a write. The area is written to all members that receive writes.
+ * The component that reads and writes the {@link ChecksumArea} on the members. The area is read
+ * from all in-sync members, because any one member may have lost a write. The area is written to
+ * all members that receive writes.
  *
  * <p>Threading: any thread that is not inside the {@link IoGate}.
  */
@@ -51,9 +53,9 @@ final class ChecksumStorage {
 
   private final MemberChanges members;
   private final IoGate gate;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final ExpectedDisks expected;
+  private final DiskIdentityMonitor expected;
   private final Env env;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final UUID uuid;
@@ -62,15 +64,17 @@ final class ChecksumStorage {
 
   /**
    * Creates the storage for an array's checksums.
-   * @param area supplies the current area, which changes only while the {@link IoGate} has paused all I/O
+   *
+   * @param area supplies the current area, which changes only while the {@link IoGate} has paused
+   *     all I/O
    */
   ChecksumStorage(
       UUID uuid,
       MemberChanges members,
       IoGate gate,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      ExpectedDisks expected,
+      DiskIdentityMonitor expected,
       Env env,
       Supplier<ChecksumArea> area) {
     this.members = members;
@@ -93,14 +97,16 @@ final class ChecksumStorage {
   }
 
   /**
-   * Discards all later writes, because the checksum area may be reused for client data. The caller must have paused all I/O with the {@link IoGate}.
+   * Discards all later writes, because the checksum area may be reused for client data. The caller
+   * must have paused all I/O with the {@link IoGate}.
    */
   void close() {
     closed = true;
   }
 
   /**
-   * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link IoGate}.
+   * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link
+   * IoGate}.
    */
   static List<Label> labels(UUID uuid, int slots, MemberSet set) {
 
@@ -110,7 +116,8 @@ final class ChecksumStorage {
     return set.inSync().stream()
         .filter(leg ->
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
-        .filter(leg -> LegIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
+        .filter(leg ->
+            ParallelMemberIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
         .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
         .toList();
   }
@@ -143,6 +150,7 @@ final class ChecksumStorage {
 
   /**
    * Reads checksum pages, like {@link #readPages(int, int)}.
+   *
    * @param quickly whether slow members may be skipped, in which case the pages may be outdated
    */
   List<StoredPage> readPages(int first, int count, boolean quickly) throws IOException {
@@ -171,9 +179,10 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages go to each member that receives writes and matches {@code to}.
+   * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages go to each
+   * member that receives writes and matches {@code to}.
    */
-  void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
+  void writePages(int first, List<Page> pages, Predicate<MirrorLeg> to) throws IOException {
     write(
         area(),
         area().pageAt(first),
@@ -184,7 +193,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads one block of a slot's marks, which flag outdated checksum pages. Returns the union of the marks on all members. If no member has a valid copy, every page counts as marked.
+   * Reads one block of a slot's marks, which flag outdated checksum pages. Returns the union of the
+   * marks on all members. If no member has a valid copy, every page counts as marked.
    */
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
@@ -216,15 +226,18 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of a slot's marks for outdated checksum pages. The blocks go to each member that receives writes and matches {@code to}.
-   * @param into the area to which the marks belong; nothing is written if it is no longer the current area
+   * Writes blocks of a slot's marks for outdated checksum pages. The blocks go to each member that
+   * receives writes and matches {@code to}.
+   *
+   * @param into the area to which the marks belong; nothing is written if it is no longer the
+   *     current area
    * @param blocks the blocks of marks, by index
    */
   void writeMarks(
       ChecksumArea into,
       int slot,
       SortedMap<Integer, BitSet> blocks,
-      Predicate<Leg> to,
+      Predicate<MirrorLeg> to,
       boolean durable)
       throws IOException {
     if (!into.equals(area())) {
@@ -260,7 +273,7 @@ final class ChecksumStorage {
     long page = (headerBits + first) / pageBits;
     return read(
         member ->
-            SlotStorage.area(member.superblock(), geometry, area().slots())
+            BitmapSlotStorage.area(member.superblock(), geometry, area().slots())
                     .pageOffsetBytes(slot, page)
                 - member.superblock().dataOffset() * SectorRange.SECTOR_BYTES,
         (int) ((headerBits + last) / pageBits - page + 1),
@@ -286,7 +299,10 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads blocks from all in-sync members. An unreachable member is scheduled to be failed. This method does not wait until that failure is recorded, because the caller may hold the cluster's token lock.
+   * Reads blocks from all in-sync members. An unreachable member is scheduled to be failed. This
+   * method does not wait until that failure is recorded, because the caller may hold the cluster's
+   * token lock.
+   *
    * @param place returns the offset in bytes from the start of a member's data
    * @param quickly whether members that are currently slow, or write-mostly, may be skipped
    * @param use receives each member's copy, which is empty if that member cannot read the blocks
@@ -297,13 +313,13 @@ final class ChecksumStorage {
       boolean quickly,
       Function<List<Optional<ByteBuffer>>, T> use)
       throws IOException {
-    Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+    Map<MirrorLeg, ByteBuffer> images = new LinkedHashMap<>();
     try {
       List<Optional<ByteBuffer>> copies = new ArrayList<>();
       Optional<IOException> gone = Optional.empty();
-      List<LegIo.Failure> failures = readInto(images, place, count, quickly);
-      for (Leg leg : images.keySet()) {
-        LegIo.Failure failure =
+      List<ParallelMemberIo.Failure> failures = readInto(images, place, count, quickly);
+      for (MirrorLeg leg : images.keySet()) {
+        ParallelMemberIo.Failure failure =
             failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
         if (failure == null) {
           copies.add(Optional.of(images.get(leg)));
@@ -325,12 +341,12 @@ final class ChecksumStorage {
     return read(place, count, false, use);
   }
 
-  private List<LegIo.Failure> readInto(
-      Map<Leg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
+  private List<ParallelMemberIo.Failure> readInto(
+      Map<MirrorLeg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
       throws IOException {
     gate.enter();
     try {
-      for (Leg leg : members.readable()) {
+      for (MirrorLeg leg : members.readable()) {
         Member member = leg.member();
         boolean isSlow = member.isWriteMostly() || member.device().isLagging();
         if (!(quickly && isSlow)) {
@@ -338,7 +354,7 @@ final class ChecksumStorage {
         }
       }
       boolean inTime = quickly && images.size() > 1;
-      return LegIo.run(
+      return ParallelMemberIo.run(
           List.copyOf(images.keySet()),
           leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
           env.io());
@@ -352,7 +368,12 @@ final class ChecksumStorage {
   }
 
   private void write(
-      ChecksumArea into, long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
+      ChecksumArea into,
+      long at,
+      int count,
+      Encoder encoder,
+      Predicate<MirrorLeg> to,
+      boolean durable)
       throws IOException {
     ByteBuffer image = buffers.acquire(count * BLOCK_BYTES);
 

@@ -6,13 +6,13 @@ import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.io.ReplacementCheck;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.io.ReadRepairDataCheck;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -38,17 +38,27 @@ import java.util.function.LongPredicate;
 import java.util.function.Predicate;
 
 /**
- * A verifier that compares the members' data with valid checksums and repairs corrupt copies (invariant I14). Damage that cannot be repaired is recorded in the {@link DamageLog}. <ul> <li>If one member's copy matches the checksum, the other copies are rewritten from that member. <li>If no copy matches and all readable copies are equal, the checksum itself may be wrong. Clients receive the data, and the block is reported as damaged. <li>If no copy matches and the copies differ, clients receive an error. </ul>
+ * A verifier that compares the members' data with valid checksums and repairs corrupt copies
+ * (invariant I14). Damage that cannot be repaired is recorded in the {@link DamageLog}.
  *
- * <p>When no copy matches, the checksum is kept, because an offline member may hold the correct data.
+ * <ul>
+ *   <li>If one member's copy matches the checksum, the other copies are rewritten from that member.
+ *   <li>If no copy matches and all readable copies are equal, the checksum itself may be wrong.
+ *       Clients receive the data, and the block is reported as damaged.
+ *   <li>If no copy matches and the copies differ, clients receive an error.
+ * </ul>
  *
- * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a resync window.
+ * <p>When no copy matches, the checksum is kept, because an offline member may hold the correct
+ * data.
+ *
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
+ * resync window.
  */
-public final class ChecksumVerifier implements ReplacementCheck {
-  private final ArrayAccess access;
+public final class ChecksumVerifier implements ReadRepairDataCheck {
+  private final ArrayAccessMode access;
   private final MemberChanges members;
   private final IoGate gate;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
   private final MemberImages.Reader reader;
@@ -56,10 +66,10 @@ public final class ChecksumVerifier implements ReplacementCheck {
   private final CorruptionReporter wrongData;
 
   ChecksumVerifier(
-      ArrayAccess access,
+      ArrayAccessMode access,
       MemberChanges members,
       IoGate gate,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
       MemberImages.Reader reader,
@@ -82,10 +92,10 @@ public final class ChecksumVerifier implements ReplacementCheck {
    * @param values the valid checksums
    * @param wrong for each block, the members whose copy does not match
    */
-  public record Evaluation(BlockChecksums values, SortedMap<Long, List<Leg>> wrong) {}
+  public record Evaluation(BlockChecksums values, SortedMap<Long, List<MirrorLeg>> wrong) {}
 
   /** Compares the copies with the valid checksums. */
-  public Evaluation judge(MemberImages copies) throws IOException {
+  public Evaluation evaluate(MemberImages copies) throws IOException {
     BlockChecksums values = lookup.authoritative(copies.range(), false);
     if (cluster.isShared() && !copies.mismatches(values).isEmpty()) {
       values = lookup.authoritative(copies.range(), true);
@@ -93,82 +103,82 @@ public final class ChecksumVerifier implements ReplacementCheck {
     return new Evaluation(values, copies.mismatches(values));
   }
 
-  /**
-   * Reads a range of at most {@code ReadSelection.UNIT_BYTES} from all in-sync members.
-   */
+  /** Reads a range of at most {@code ReadBalancingStrategy.UNIT_BYTES} from all in-sync members. */
   MemberImages read(SectorRange range) throws IOException {
     return reader.read(range, false);
   }
 
-  /**
-   * Verifies and repairs a range of at most {@code ReadSelection.UNIT_BYTES}.
-   */
-  void mend(SectorRange range) throws IOException {
+  /** Verifies and repairs a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. */
+  void repair(SectorRange range) throws IOException {
     try (MemberImages copies = read(range)) {
       if (!copies.mismatches(lookup.expected(range)).isEmpty()) {
-        mend(copies, judge(copies));
+        repair(copies, evaluate(copies));
       }
     }
   }
 
   /**
-   * Repairs corrupt blocks in the in-memory copies and, unless the array is read-only, on the members.
+   * Repairs corrupt blocks in the in-memory copies and, unless the array is read-only, on the
+   * members.
    */
-  public void mend(MemberImages copies, Evaluation judgement) throws IOException {
+  public void repair(MemberImages copies, Evaluation evaluation) throws IOException {
     Map<Long, ByteBuffer> correct = new HashMap<>();
-    for (long block : judgement.wrong().keySet()) {
-      correctCopy(block, copies.copiesOf(block), judgement.values().get(block))
+    for (long block : evaluation.wrong().keySet()) {
+      correctCopy(block, copies.copiesOf(block), evaluation.values().get(block))
           .ifPresent(data -> correct.put(block, data));
     }
     LongPredicate isUnresolved =
-        block -> judgement.wrong().containsKey(block) && !correct.containsKey(block);
+        block -> evaluation.wrong().containsKey(block) && !correct.containsKey(block);
     for (SectorRange run :
-        ChecksumBlocks.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
+        ChecksumBlockUnits.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
       wrongData.unresolved(run, false);
     }
     for (SectorRange run :
-        ChecksumBlocks.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
+        ChecksumBlockUnits.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
             .ranges()) {
       wrongData.unresolved(run, true);
     }
-    for (Leg leg : copies.images().keySet()) {
+    for (MirrorLeg leg : copies.images().keySet()) {
       for (SectorRange run : copies.deviations(leg, correct)) {
         wrongData.found(leg.member(), run, replace(copies, leg, run, correct));
       }
     }
-    record(copies, judgement.values());
+    record(copies, evaluation.values());
   }
 
   /**
-   * Returns a copy of the block that matches the checksum, if any member has one. A valid checksum proves that the block is unchanged, so even a member that is being rebuilt may supply the copy.
+   * Returns a copy of the block that matches the checksum, if any member has one. A valid checksum
+   * proves that the block is unchanged, so even a member that is being rebuilt may supply the copy.
    */
-  private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
-      throws IOException {
-    Optional<Leg> source = SourceChoice.matching(inSync, checksum);
+  private Optional<ByteBuffer> correctCopy(
+      long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
+    Optional<MirrorLeg> source = RepairSourceSelector.matching(inSync, checksum);
     if (source.isPresent()) {
       return source.map(inSync::get);
     }
-    Map<Leg, ByteBuffer> recovering = readRecovering(block);
-    return SourceChoice.matching(recovering, checksum).map(recovering::get);
+    Map<MirrorLeg, ByteBuffer> recovering = readRecovering(block);
+    return RepairSourceSelector.matching(recovering, checksum).map(recovering::get);
   }
 
   /** Reads a block from the members that are being rebuilt. */
-  Map<Leg, ByteBuffer> readRecovering(long block) throws IOException {
-    return readBlock(block, Leg::isRecovering);
+  Map<MirrorLeg, ByteBuffer> readRecovering(long block) throws IOException {
+    return readBlock(block, MirrorLeg::isRecovering);
   }
 
   /** Reads a block from the selected members, omitting those that cannot read it. */
-  private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
-    Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
+  private Map<MirrorLeg, ByteBuffer> readBlock(long block, Predicate<MirrorLeg> wanted)
+      throws IOException {
+    Map<MirrorLeg, ByteBuffer> copies = new LinkedHashMap<>();
     long offset = block * BLOCK_BYTES;
     gate.enter();
     try {
-      for (Leg leg : members.current().receiving()) {
+      for (MirrorLeg leg : members.current().receiving()) {
         if (wanted.test(leg)
             && !members.isCondemned(leg.member())
             && leg.member().canRead(offset, BLOCK_BYTES)) {
           ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
-          if (LegIo.attempt(leg, _ -> leg.member().read(offset, data.duplicate())).isEmpty()) {
+          if (ParallelMemberIo.attempt(leg, _ -> leg.member().read(offset, data.duplicate()))
+              .isEmpty()) {
             copies.put(leg, data);
           }
         }
@@ -180,27 +190,30 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Verifies the data that is about to replace unreadable sectors of one block. If the data is corrupt and another member's copy matches the checksum, the data is corrected from that copy.
-   * @return false if the data is corrupt and cannot be corrected, so that the unreadable copy may be the only correct one
+   * Verifies the data that is about to replace unreadable sectors of one block. If the data is
+   * corrupt and another member's copy matches the checksum, the data is corrected from that copy.
+   *
+   * @return false if the data is corrupt and cannot be corrected, so that the unreadable copy may
+   *     be the only correct one
    */
   @Override
   public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
     long block = offset / BLOCK_BYTES;
-    SectorRange range = ChecksumBlocks.sectorsOf(block);
+    SectorRange range = ChecksumBlockUnits.sectorsOf(block);
     int checksum = lookup.authoritative(range, false).get(block);
     if (checksum == BlockChecksums.NONE || BlockChecksums.of(offset, data).get(block) == checksum) {
       return true;
     }
     checksum = lookup.authoritative(range, true).get(block);
-    Map<Leg, ByteBuffer> copies =
+    Map<MirrorLeg, ByteBuffer> copies =
         readBlock(block, leg -> leg.isInSync() && !unreadable.contains(leg.member()));
     if (checksum == BlockChecksums.NONE || copies.isEmpty()) {
       return true;
     }
     Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
     correct.ifPresentOrElse(
-        copy -> ChecksumBlocks.copyOverlap(range.startBytes(), copy, offset, data),
+        copy -> ChecksumBlockUnits.copyOverlap(range.startBytes(), copy, offset, data),
         () ->
             wrongData.damage.compared(
                 BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
@@ -208,41 +221,43 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Updates the damage log with the blocks in which the members' copies still differ or do not match the given valid checksums.
+   * Updates the damage log with the blocks in which the members' copies still differ or do not
+   * match the given valid checksums.
    */
   public void record(MemberImages copies, BlockChecksums values) {
     SectorRange range = copies.range();
-    SortedMap<Long, List<Leg>> wrong = copies.mismatches(values);
+    SortedMap<Long, List<MirrorLeg>> wrong = copies.mismatches(values);
     int count = copies.images().size();
     if ((count == 0 && !copies.isHole())
         || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
       return;
     }
     BadBlockLog damaged =
-        ChecksumBlocks.where(
+        ChecksumBlockUnits.where(
             range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
     // Members are expected to differ where a resync is pending.
     BadBlockLog differing =
-        ChecksumBlocks.where(
+        ChecksumBlockUnits.where(
             range,
             block ->
                 !copies.areEqualAt(block)
                     && !bitmap.mayDiffer(
-                        ChecksumBlocks.sectorsOf(block).start()
+                        ChecksumBlockUnits.sectorsOf(block).start()
                             / bitmap.geometry().chunkSectors()));
     wrongData.damage.compared(
         BadBlockLog.of(range),
-        ChecksumBlocks.where(range, block -> values.get(block) != BlockChecksums.NONE),
+        ChecksumBlockUnits.where(range, block -> values.get(block) != BlockChecksums.NONE),
         damaged,
         differing.without(damaged));
   }
 
   /**
-   * Replaces blocks in the in-memory copy of a member's data, and returns whether the blocks were also written to the member.
+   * Replaces blocks in the in-memory copy of a member's data, and returns whether the blocks were
+   * also written to the member.
    */
-  boolean replace(MemberImages copies, Leg leg, SectorRange run, Map<Long, ByteBuffer> data)
+  boolean replace(MemberImages copies, MirrorLeg leg, SectorRange run, Map<Long, ByteBuffer> data)
       throws IOException {
-    for (long block : ChecksumBlocks.within(run)) {
+    for (long block : ChecksumBlockUnits.within(run)) {
       copies.blocks(leg, block, 1).put(data.get(block).duplicate());
     }
     try {
@@ -258,14 +273,15 @@ public final class ChecksumVerifier implements ReplacementCheck {
    * that does not retain the written data is failed.
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
-    Optional<LegIo.Failure> failure;
+    Optional<ParallelMemberIo.Failure> failure;
     gate.enter();
     try {
-      Optional<Leg> leg = members.readable(member);
+      Optional<MirrorLeg> leg = members.readable(member);
       if (leg.isEmpty()) {
         return false;
       }
-      failure = LegIo.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
+      failure =
+          ParallelMemberIo.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
     } finally {
       gate.exit();
     }
@@ -287,11 +303,11 @@ public final class ChecksumVerifier implements ReplacementCheck {
   void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
     for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
       try (MemberImages copies = reader.read(part, false)) {
-        Evaluation judgement = judge(copies);
-        mend(copies, judgement);
+        Evaluation evaluation = evaluate(copies);
+        repair(copies, evaluation);
         long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
         for (long block = Math.ceilDiv(part.startBytes(), BLOCK_BYTES); block < end; block++) {
-          if (judgement.values().get(block) != BlockChecksums.NONE && !copies.images().isEmpty()) {
+          if (evaluation.values().get(block) != BlockChecksums.NONE && !copies.images().isEmpty()) {
             copyToClient(copies, block, offset, into);
           }
         }
@@ -300,7 +316,8 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Copies one block into a client's buffer. The in-memory copies have already been repaired, so they differ only where no member matches the checksum.
+   * Copies one block into a client's buffer. The in-memory copies have already been repaired, so
+   * they differ only where no member matches the checksum.
    */
   private static void copyToClient(MemberImages copies, long block, long offset, ByteBuffer into)
       throws DeviceException {
@@ -312,11 +329,13 @@ public final class ChecksumVerifier implements ReplacementCheck {
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
     ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
-    ChecksumBlocks.copyOverlap(start, right, offset, into);
+    ChecksumBlockUnits.copyOverlap(start, right, offset, into);
   }
 
   /**
-   * A reporter that counts the blocks that did not match their checksums since the array was assembled, and emits events for them. At most one event per minute is reported for each combination of event type and disk.
+   * A reporter that counts the blocks that did not match their checksums since the array was
+   * assembled, and emits events for them. At most one event per minute is reported for each
+   * combination of event type and disk.
    *
    * <p>Threading: any thread.
    */
@@ -332,7 +351,7 @@ public final class ChecksumVerifier implements ReplacementCheck {
     private long unresolved;
 
     private final DamageLog damage;
-    private final ChangeStamps stamps = new ChangeStamps();
+    private final RegionChangeCounters stamps = new RegionChangeCounters();
 
     CorruptionReporter(String name, Consumer<ArrayEvent> events, Ticker ticker, DamageLog damage) {
       this.damage = damage;
@@ -341,12 +360,13 @@ public final class ChecksumVerifier implements ReplacementCheck {
       this.ticker = ticker;
     }
 
-    public ChangeStamps stamps() {
+    public RegionChangeCounters stamps() {
       return stamps;
     }
 
     /**
-     * Counts a block that was corrupt when it was first read from a member, but correct when it was read again.
+     * Counts a block that was corrupt when it was first read from a member, but correct when it was
+     * read again.
      */
     void misread(Member member, SectorRange range) {
       found(member, range, false);

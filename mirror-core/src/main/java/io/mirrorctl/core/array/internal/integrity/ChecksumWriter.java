@@ -1,11 +1,11 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.ChecksumTable;
@@ -26,9 +26,22 @@ import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A writer that stores this node's checksum state on the members, so that every valid checksum on disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated checksum pages, and <em>notes</em>, which are checksums that exist only in memory. There is no journal. Three rules maintain the invariant: <ul> <li>A chunk's bitmap bit is cleared only after every checksum page that was outdated by a write to the chunk is durably marked. <li>A page's mark is cleared only when the page is durable on all members and no new checksum for the page is pending in memory. <li>Checksum pages change only while every role is in sync, and a member that is rebuilt receives all pages. </ul>
+ * A writer that stores this node's checksum state on the members, so that every valid checksum on
+ * disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated
+ * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. There is no
+ * journal. Three rules maintain the invariant:
  *
- * <p>Threading: any thread that is not inside the {@code IoGate}. On a shared array, only the node that is currently permitted to copy between members may call {@link #store}.
+ * <ul>
+ *   <li>A chunk's bitmap bit is cleared only after every checksum page that was outdated by a write
+ *       to the chunk is durably marked.
+ *   <li>A page's mark is cleared only when the page is durable on all members and no new checksum
+ *       for the page is pending in memory.
+ *   <li>Checksum pages change only while every role is in sync, and a member that is rebuilt
+ *       receives all pages.
+ * </ul>
+ *
+ * <p>Threading: any thread that is not inside the {@code IoGate}. On a shared array, only the node
+ * that is currently permitted to copy between members may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -40,11 +53,11 @@ final class ChecksumWriter {
   /** The number of updated pages after which a batch ends and the members are flushed. */
   private static final int MAX_PAGES_PER_FLUSH = 2048;
 
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final MemberChanges members;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final SlotStorage slotStorage;
+  private final BitmapSlotStorage slotStorage;
   private final ClusterPort cluster;
   private final Env env;
 
@@ -57,12 +70,14 @@ final class ChecksumWriter {
   private volatile boolean frozen;
 
   /**
-   * Serializes the writing of the marks for outdated pages, so that older marks never overwrite newer marks.
+   * Serializes the writing of the marks for outdated pages, so that older marks never overwrite
+   * newer marks.
    */
   private final ReentrantLock marking = new ReentrantLock();
 
   /**
-   * The {@link Epoch} in which the marks for outdated pages were last written. If the epoch has changed since, all marks must be written again. Guarded by {@code marking}.
+   * The {@link Epoch} in which the marks for outdated pages were last written. If the epoch has
+   * changed since, all marks must be written again. Guarded by {@code marking}.
    */
   private @Nullable Epoch marksWritten;
 
@@ -73,7 +88,8 @@ final class ChecksumWriter {
   private volatile int cursor;
 
   /**
-   * The array's event count and the number of times that a member may have lost writes. While neither number changes, every member retains all writes that it receives.
+   * The array's event count and the number of times that a member may have lost writes. While
+   * neither number changes, every member retains all writes that it receives.
    */
   private record Epoch(long events, long losses) {}
 
@@ -84,11 +100,11 @@ final class ChecksumWriter {
    *     copy is correct
    */
   ChecksumWriter(
-      ArrayAccess access,
+      ArrayAccessMode access,
       MemberChanges members,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      SlotStorage slotStorage,
+      BitmapSlotStorage slotStorage,
       ClusterPort cluster,
       Env env,
       ChecksumTable table,
@@ -114,7 +130,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether checksum pages may be written now. Writing pages requires the same conditions as clearing bitmap bits.
+   * Returns whether checksum pages may be written now. Writing pages requires the same conditions
+   * as clearing bitmap bits.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
@@ -131,7 +148,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the marks for outdated pages that a member may not have yet. The next flush makes the marks durable.
+   * Writes the marks for outdated pages that a member may not have yet. The next flush makes the
+   * marks durable.
    */
   void writeMarks() throws IOException {
     writeMarks(false);
@@ -156,14 +174,16 @@ final class ChecksumWriter {
   }
 
   /**
-   * Reads a slot's marks for outdated pages from the members, and adds them to this node's marks in memory.
+   * Reads a slot's marks for outdated pages from the members, and adds them to this node's marks in
+   * memory.
    */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
   /**
-   * Makes this node's marks for outdated pages durable, and only then clears the marks of the given slots.
+   * Makes this node's marks for outdated pages durable, and only then clears the marks of the given
+   * slots.
    */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -181,7 +201,9 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the checksum pages that have pending changes and clears their outdated marks, if pages may be written now.
+   * Writes the checksum pages that have pending changes and clears their outdated marks, if pages
+   * may be written now.
+   *
    * @param wanted selects the pages to write
    * @param nanos the time limit, after which no further write is started
    */
@@ -276,7 +298,10 @@ final class ChecksumWriter {
   }
 
   /**
-   * Copies the next batch of checksum pages to the members that are being rebuilt. After the last page, copies the outdated-page marks of all slots instead. The existing checksums of those members may be outdated, even if the members were re-added using the bitmap.
+   * Copies the next batch of checksum pages to the members that are being rebuilt. After the last
+   * page, copies the outdated-page marks of all slots instead. The existing checksums of those
+   * members may be outdated, even if the members were re-added using the bitmap.
+   *
    * @return the page at which to continue, or -1 if the copy is complete
    */
   int copyFrom(int first) throws IOException {
@@ -288,7 +313,7 @@ final class ChecksumWriter {
             storage.readPages(first, count).stream()
                 .map(ChecksumStorage.StoredPage::newest)
                 .toList();
-        storage.writePages(first, pages, Leg::isRecovering);
+        storage.writePages(first, pages, MirrorLeg::isRecovering);
       } finally {
         changingPages.unlock();
       }
@@ -299,7 +324,7 @@ final class ChecksumWriter {
       for (int index = 0; index < table.area().markBlocks(); index++) {
         marks.put(index, storage.readMarks(slot, index));
       }
-      storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);
+      storage.writeMarks(table.area(), slot, marks, MirrorLeg::isRecovering, false);
     }
     return -1;
   }

@@ -8,8 +8,8 @@ import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.DamageArea.Stored;
 import io.mirrorctl.core.format.DamageRecord;
+import io.mirrorctl.core.format.DamageRecordArea.Stored;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
@@ -22,17 +22,21 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so that findings survive a restart and are visible on all nodes.
+ * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so
+ * that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. To save the change, the log later applies it again to the newest stored record while holding the cluster's token lock, so that nodes do not undo each other's changes.
+ * <p>A change takes effect in memory immediately. To save the change, the log later applies it
+ * again to the newest stored record while holding the cluster's token lock, so that nodes do not
+ * undo each other's changes.
  *
- * <p>Threading: any thread. Only the methods that throw {@link IOException}, and {@link #close}, block. The token lock is acquired before {@link #io}.
+ * <p>Threading: any thread. Only the methods that throw {@link IOException}, and {@link #close},
+ * block. The token lock is acquired before {@link #io}.
  */
 public final class DamageLog {
   private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
   private static final int MAX_UNSAVED_CHANGES = 4096;
 
-  private final DamageStorage storage;
+  private final DamageRecordStorage storage;
   private final ClusterPort cluster;
   private final boolean readOnly;
   private final Env env;
@@ -40,8 +44,8 @@ public final class DamageLog {
   /** The sectors for which findings are reported: the array, or nothing if it has no checksums. */
   private final Supplier<SectorRange> scope;
 
-  private final DiscardedCopies discarded = new DiscardedCopies();
-  private final WritesAfterWindows recentWrites = new WritesAfterWindows();
+  private final DiscardedDataArchiver discarded = new DiscardedDataArchiver();
+  private final PostScrubWriteTracker recentWrites = new PostScrubWriteTracker();
   private final AtomicBoolean saveScheduled = new AtomicBoolean();
 
   /** Serializes access to the members, and guards {@link #stored}. */
@@ -50,20 +54,19 @@ public final class DamageLog {
   private Stored stored = Stored.NONE;
   private volatile boolean closed;
 
-  /**
-   * The changes that have not been saved on the members yet. Guarded by this.
-   */
+  /** The changes that have not been saved on the members yet. Guarded by this. */
   private final List<UnaryOperator<DamageRecord>> unsaved = new ArrayList<>();
 
   private volatile DamageRecord current = DamageRecord.EMPTY;
 
   /**
-   * The union of the damaged, differing and uncertain sectors, for a quick test on the write path. A published set is never modified.
+   * The union of the damaged, differing and uncertain sectors, for a quick test on the write path.
+   * A published set is never modified.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
 
   DamageLog(
-      DamageStorage storage,
+      DamageRecordStorage storage,
       ClusterPort cluster,
       boolean readOnly,
       Supplier<SectorRange> scope,
@@ -75,9 +78,7 @@ public final class DamageLog {
     this.env = env;
   }
 
-  /**
-   * Returns the findings that this node knows. Findings of other nodes appear within seconds.
-   */
+  /** Returns the findings that this node knows. Findings of other nodes appear within seconds. */
   public DamageRecord findings() {
     return current.without(new SectorRange(scope.get().end(), Long.MAX_VALUE));
   }
@@ -90,9 +91,10 @@ public final class DamageLog {
   }
 
   /**
-   * Returns the collector for the copies that recovery overwrites without being able to verify that they are incorrect.
+   * Returns the collector for the copies that recovery overwrites without being able to verify that
+   * they are incorrect.
    */
-  public DiscardedCopies discarded() {
+  public DiscardedDataArchiver discarded() {
     return discarded;
   }
 
@@ -109,16 +111,15 @@ public final class DamageLog {
     update(r -> r.withCheckPosition(sector));
   }
 
-  /**
-   * Returns whether any part of the range is listed as damaged, differing or uncertain.
-   */
+  /** Returns whether any part of the range is listed as damaged, differing or uncertain. */
   public boolean isListed(SectorRange range) {
     RangeSet<Long> now = listed;
     return !now.isEmpty() && now.intersects(Range.closedOpen(range.start(), range.end()));
   }
 
   /**
-   * Removes sectors from the damaged, differing and uncertain lists because they have received new data.
+   * Removes sectors from the damaged, differing and uncertain lists because they have received new
+   * data.
    */
   public void rewritten(SectorRange range) {
     recentWrites.written(range);
@@ -128,7 +129,7 @@ public final class DamageLog {
     }
   }
 
-  /** See {@link WritesAfterWindows#windowsChanged}. */
+  /** See {@link PostScrubWriteTracker#windowsChanged}. */
   public void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
     if (!scope.get().isEmpty()) {
       recentWrites.windowsChanged(before, after);
@@ -157,7 +158,8 @@ public final class DamageLog {
   }
 
   /**
-   * Durably lists sectors as uncertain. This method must be called before the differing copies are overwritten.
+   * Durably lists sectors as uncertain. This method must be called before the differing copies are
+   * overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
     sectors.ranges().forEach(recentWrites::examining);
@@ -271,7 +273,9 @@ public final class DamageLog {
   }
 
   /**
-   * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method is called after each sweep of the bitmap. Saving runs on another thread, because a stopping node holds the token lock while it waits for the sweep.
+   * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method
+   * is called after each sweep of the bitmap. Saving runs on another thread, because a stopping
+   * node holds the token lock while it waits for the sweep.
    */
   public void tick() throws IOException {
     recentWrites.tick();
@@ -293,9 +297,7 @@ public final class DamageLog {
     }
   }
 
-  /**
-   * Saves the last changes. On a shared array, the caller must hold the cluster's token lock.
-   */
+  /** Saves the last changes. On a shared array, the caller must hold the cluster's token lock. */
   public void close() {
     if (needsSaving()) {
       logFailure(this::write);

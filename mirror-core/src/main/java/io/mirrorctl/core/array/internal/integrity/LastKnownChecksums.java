@@ -10,13 +10,15 @@ import java.util.TreeMap;
 import java.util.stream.IntStream;
 
 /**
- * The most recent checksums of a range, including checksums that later writes may have made obsolete. These checksums can suggest which copy is correct, but cannot prove it.
+ * The most recent checksums of a range, including checksums that later writes may have made
+ * obsolete. These checksums can suggest which copy is correct, but cannot prove it.
+ *
  * @param pages the stored checksum pages by index, including pages that are marked as outdated
  * @param unmarked the checksums of the blocks for which this node knows of no later write
  */
 record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChecksums unmarked) {
   /** Reads the pages of a range from the members. */
-  static LastKnownChecksums read(ActiveChecksums kept, SectorRange range) throws IOException {
+  static LastKnownChecksums read(ChecksumComponents kept, SectorRange range) throws IOException {
     ChecksumArea area = kept.area();
     Map<Integer, Page> pages = new TreeMap<>();
     int end = area.endPage(range);
@@ -40,7 +42,8 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether the computation of checksums has ever reached this block. The computation has not reached newly added space, where the members are expected to differ.
+   * Returns whether the computation of checksums has ever reached this block. The computation has
+   * not reached newly added space, where the members are expected to differ.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

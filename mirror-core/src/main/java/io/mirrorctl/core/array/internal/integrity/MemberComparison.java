@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.SectorRange;
@@ -12,7 +12,9 @@ import java.util.Optional;
 import java.util.concurrent.Executor;
 
 /**
- * A comparison of the in-sync members' data that takes no lock. If the copies are equal, the data is safe to return to a client. Differing copies do not prove corruption, because another node may be in the middle of a write.
+ * A comparison of the in-sync members' data that takes no lock. If the copies are equal, the data
+ * is safe to return to a client. Differing copies do not prove corruption, because another node may
+ * be in the middle of a write.
  *
  * <p>Threading: any thread that is not inside the {@link IoGate}.
  */
@@ -36,14 +38,14 @@ final class MemberComparison {
   Optional<ByteBuffer> commonData(SectorRange range) throws IOException {
     gate.enter();
     try {
-      List<Leg> legs =
+      List<MirrorLeg> legs =
           members.readable().stream()
               .filter(leg -> leg.member().canRead(range.startBytes(), range.lengthBytes()))
               .toList();
       List<ByteBuffer> copies =
           legs.stream().map(_ -> ByteBuffer.allocate((int) range.lengthBytes())).toList();
       boolean allRead =
-          LegIo.run(
+          ParallelMemberIo.run(
                   legs,
                   leg ->
                       leg.member()

@@ -4,8 +4,8 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.AlignedBuffers;
@@ -24,14 +24,16 @@ import java.util.TreeMap;
 import java.util.concurrent.Executor;
 
 /**
- * In-memory copies (images) of one range, read from each in-sync member. The images are valid until this object is closed. The caller must hold the range lock and a resync window, so that no other node copies or writes the range.
+ * In-memory copies (images) of one range, read from each in-sync member. The images are valid until
+ * this object is closed. The caller must hold the range lock and a resync window, so that no other
+ * node copies or writes the range.
  *
  * <p>Threading: one thread.
  */
 public final class MemberImages implements AutoCloseable {
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final SectorRange range;
-  private final Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+  private final Map<MirrorLeg, ByteBuffer> images = new LinkedHashMap<>();
   private boolean isHole;
 
   private MemberImages(SectorRange range) {
@@ -51,7 +53,7 @@ public final class MemberImages implements AutoCloseable {
       var copies = new MemberImages(range);
       boolean read = false;
       try {
-        for (LegIo.Failure failure : readAll(copies, skipsHole)) {
+        for (ParallelMemberIo.Failure failure : readAll(copies, skipsHole)) {
           repair.readInWindow(
               failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
         }
@@ -64,24 +66,27 @@ public final class MemberImages implements AutoCloseable {
       }
     }
 
-    private List<LegIo.Failure> readAll(MemberImages copies, boolean skipsHole) throws IOException {
+    private List<ParallelMemberIo.Failure> readAll(MemberImages copies, boolean skipsHole)
+        throws IOException {
       SectorRange range = copies.range;
       int length = (int) range.lengthBytes();
       gate.enter();
       try {
-        List<Leg> legs =
+        List<MirrorLeg> legs =
             members.readable().stream()
                 .filter(leg -> leg.member().canRead(range.startBytes(), length))
                 .toList();
         copies.isHole =
-            skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> LegIo.isHole(leg, range));
+            skipsHole
+                && !legs.isEmpty()
+                && legs.stream().allMatch(leg -> ParallelMemberIo.isHole(leg, range));
         if (copies.isHole) {
           return List.of(); // Holes are identical and contain no unreadable sectors.
         }
-        for (Leg leg : legs) {
+        for (MirrorLeg leg : legs) {
           copies.images.put(leg, copies.buffers.acquire(length));
         }
-        return LegIo.run(
+        return ParallelMemberIo.run(
             legs,
             leg -> leg.member().read(range.startBytes(), copies.images.get(leg).duplicate()),
             io);
@@ -96,7 +101,7 @@ public final class MemberImages implements AutoCloseable {
   }
 
   /** Returns the image of each member. The buffers are not copied, so changes to them persist. */
-  public Map<Leg, ByteBuffer> images() {
+  public Map<MirrorLeg, ByteBuffer> images() {
     return Collections.unmodifiableMap(images);
   }
 
@@ -117,37 +122,35 @@ public final class MemberImages implements AutoCloseable {
    * Returns the part of a member's image that holds {@code count} blocks, starting at array block
    * {@code first}.
    */
-  ByteBuffer blocks(Leg leg, long first, int count) {
+  ByteBuffer blocks(MirrorLeg leg, long first, int count) {
     return images
         .get(leg)
         .slice((int) (first * BLOCK_BYTES - range.startBytes()), count * BLOCK_BYTES);
   }
 
   /** Returns the part of a member's image that holds these sectors. */
-  ByteBuffer slice(Leg leg, SectorRange sectors) {
+  ByteBuffer slice(MirrorLeg leg, SectorRange sectors) {
     return images
         .get(leg)
         .slice((int) (sectors.startBytes() - range.startBytes()), (int) sectors.lengthBytes());
   }
 
   /** Returns each member's copy of a block. */
-  Map<Leg, ByteBuffer> copiesOf(long block) {
+  Map<MirrorLeg, ByteBuffer> copiesOf(long block) {
     return Maps.toMap(images.keySet(), leg -> blocks(leg, block, 1));
   }
 
   /** Returns the key of a member's image, or of the first image if that member has none. */
-  Leg legOf(Optional<Leg> wanted) {
+  MirrorLeg legOf(Optional<MirrorLeg> wanted) {
     return images.keySet().stream()
         .filter(leg -> wanted.isPresent() && leg.member() == wanted.get().member())
         .findFirst()
         .orElse(images.keySet().iterator().next());
   }
 
-  /**
-   * Returns the ranges in which a member's image differs from the given blocks.
-   */
-  List<SectorRange> deviations(Leg leg, Map<Long, ByteBuffer> data) {
-    return ChecksumBlocks.where(
+  /** Returns the ranges in which a member's image differs from the given blocks. */
+  List<SectorRange> deviations(MirrorLeg leg, Map<Long, ByteBuffer> data) {
+    return ChecksumBlockUnits.where(
             range,
             block -> data.containsKey(block) && !data.get(block).equals(blocks(leg, block, 1)))
         .ranges();
@@ -176,8 +179,8 @@ public final class MemberImages implements AutoCloseable {
   }
 
   /** Returns, for each block, the members whose data does not match the given checksums. */
-  public SortedMap<Long, List<Leg>> mismatches(BlockChecksums values) {
-    SortedMap<Long, List<Leg>> wrong = new TreeMap<>();
+  public SortedMap<Long, List<MirrorLeg>> mismatches(BlockChecksums values) {
+    SortedMap<Long, List<MirrorLeg>> wrong = new TreeMap<>();
     if (values.isEmpty()) {
       return wrong;
     }

@@ -1,7 +1,12 @@
 /**
- * Checksums, and the record of the damage that they reveal. The design is in docs/protocols/checksums.md.
+ * Checksums, and the record of the damage that they reveal. The design is in
+ * docs/protocols/checksums.md.
  *
- * <p>{@link ArrayChecksums} turns checksums on and off, and holds the {@link ActiveChecksums} while they are on. {@link ChecksumRequests} records and verifies checksums for client requests, {@link ChecksumMaintenance} computes missing checksums, and {@link ChecksumStorage} stores checksums on the members. {@link ChecksumVerifier} and {@link Reconciler} decide which copy is correct, and {@link DamageLog} records the damage that cannot be repaired.
+ * <p>{@link ArrayChecksums} turns checksums on and off, and holds the {@link ChecksumComponents}
+ * while they are on. {@link ChecksumIoInterceptor} records and verifies checksums for client
+ * requests, {@link ChecksumMaintenance} computes missing checksums, and {@link ChecksumStorage}
+ * stores checksums on the members. {@link ChecksumVerifier} and {@link MemberCopyReconciler} decide
+ * which copy is correct, and {@link DamageLog} records the damage that cannot be repaired.
  *
  * <p>Not API: may change in any release.
  */

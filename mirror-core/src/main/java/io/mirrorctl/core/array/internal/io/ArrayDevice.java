@@ -3,9 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import com.google.common.collect.Sets;
 import com.google.common.primitives.Ints;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.SectorSize;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
@@ -21,16 +21,18 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The block device through which clients use an array. On a clustered array, requests must be aligned to the members' sectors. If the superblocks record md's logical block size, requests must also be aligned to that size.
+ * The block device through which clients use an array. On a clustered array, requests must be
+ * aligned to the members' sectors. If the superblocks record md's logical block size, requests must
+ * also be aligned to that size.
  */
 public final class ArrayDevice implements BlockDevice {
   private static final int MAX_REQUEST_BYTES = 32 << 20;
   private static final int PREFERRED_BYTES = 4096;
 
   private final String name;
-  private final ArrayData data;
-  private final AlignedRequests requests;
-  private final AsyncRequests started;
+  private final ArrayIoPath data;
+  private final SectorAlignmentAdapter requests;
+  private final AsyncArrayIoPath started;
   private final AtomicWriter atomic;
   private final List<ReadOverlay> overlays;
   private final BlockSizes sizes;
@@ -38,17 +40,19 @@ public final class ArrayDevice implements BlockDevice {
 
   /**
    * Creates the device.
-   * @param cutOff the data of interrupted writes, which reads return in place of the data on the members
+   *
+   * @param cutOff the data of interrupted writes, which reads return in place of the data on the
+   *     members
    * @param alignment the additional alignment to require, in bytes, or 1 for none
    */
   public ArrayDevice(
-      ArrayAccess access,
+      ArrayAccessMode access,
       SectorSize sectorSize,
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       ClusterPort cluster,
-      ArrayData data,
-      AlignedRequests requests,
-      AsyncRequests started,
+      ArrayIoPath data,
+      SectorAlignmentAdapter requests,
+      AsyncArrayIoPath started,
       AtomicWriter atomic,
       List<? extends ReadOverlay> cutOff,
       int alignment) {
@@ -175,7 +179,10 @@ public final class ArrayDevice implements BlockDevice {
   public List<Extent> extents(long offset, long length) throws IOException {
     return overlays.isEmpty()
         ? requests.extents(offset, length)
-        : List.of(new Extent(length, false, false)); // Report the whole range as data, which is always allowed even for holes.
+        : List.of(
+            new Extent(
+                length, false,
+                false)); // Report the whole range as data, which is always allowed even for holes.
   }
 
   private void checkWritable() throws DeviceException {
@@ -185,7 +192,8 @@ public final class ArrayDevice implements BlockDevice {
   }
 
   /**
-   * Refuses an unaligned request, because a read-modify-write could undo another node's write to the same sector.
+   * Refuses an unaligned request, because a read-modify-write could undo another node's write to
+   * the same sector.
    */
   private void checkAligned(long offset, long length) throws DeviceException {
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {

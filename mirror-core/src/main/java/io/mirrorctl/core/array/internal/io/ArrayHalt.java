@@ -4,13 +4,14 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 
 /**
- * The action that permanently stops the I/O of an array on this node, as {@link ArrayControl#halt} specifies.
+ * The action that permanently stops the I/O of an array on this node, as {@link ArrayControl#halt}
+ * specifies.
  */
 public final class ArrayHalt {
   private final IoGate gate;
-  private final SuspendList suspended;
+  private final SuspendedWriteRanges suspended;
 
-  public ArrayHalt(IoGate gate, SuspendList suspended) {
+  public ArrayHalt(IoGate gate, SuspendedWriteRanges suspended) {
     this.gate = gate;
     this.suspended = suspended;
   }

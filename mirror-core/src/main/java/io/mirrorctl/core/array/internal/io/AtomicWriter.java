@@ -3,9 +3,7 @@ package io.mirrorctl.core.array.internal.io;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
-/**
- * The executor of the atomic writes that clients send to an {@link ArrayDevice}.
- */
+/** The executor of the atomic writes that clients send to an {@link ArrayDevice}. */
 public interface AtomicWriter {
   /** Returns whether the array currently supports atomic writes. */
   boolean arePossible();

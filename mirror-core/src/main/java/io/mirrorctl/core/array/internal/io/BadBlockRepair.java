@@ -1,9 +1,9 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.internal.member.BadBlocks;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -18,11 +18,16 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The procedure that repairs the sectors in a member's bad-block log by overwriting them with data from other members. Successfully rewritten sectors are removed from the log by a member change. On a clustered array, that change completes before the sectors are written again. Sectors for which no member has valid data are copied from a member that the operator names, or else remain bad.
+ * The procedure that repairs the sectors in a member's bad-block log by overwriting them with data
+ * from other members. Successfully rewritten sectors are removed from the log by a member change.
+ * On a clustered array, that change completes before the sectors are written again. Sectors for
+ * which no member has valid data are copied from a member that the operator names, or else remain
+ * bad.
  */
 public final class BadBlockRepair {
   /**
-   * The maximum number of failed rewrites per member. A failing disk takes seconds for each failure, and client writes to the range wait in the meantime.
+   * The maximum number of failed rewrites per member. A failing disk takes seconds for each
+   * failure, and client writes to the range wait in the meantime.
    */
   private static final int MAX_FAILURES = 8;
 
@@ -37,11 +42,13 @@ public final class BadBlockRepair {
   }
 
   /**
-   * Repairs the bad blocks in a range. The caller must hold the range lock, and no other node may write to the range.
+   * Repairs the bad blocks in a range. The caller must hold the range lock, and no other node may
+   * write to the range.
+   *
    * @param word the disk whose data is used where no member has valid data, or null for none
    */
   public void run(SectorRange range, String word) throws IOException {
-    for (Leg leg : members.current().inSync()) {
+    for (MirrorLeg leg : members.current().inSync()) {
       Member member = leg.member();
       BadBlockLog bad = bad(member, BadBlockLog.of(range));
       BadBlockLog good = bad.isEmpty() ? bad : rewrite(leg, bad, word);
@@ -57,7 +64,7 @@ public final class BadBlockRepair {
   /**
    * Rewrites the bad sectors of a member, and returns the sectors that were rewritten successfully.
    */
-  private BadBlockLog rewrite(Leg leg, BadBlockLog bad, String word) throws IOException {
+  private BadBlockLog rewrite(MirrorLeg leg, BadBlockLog bad, String word) throws IOException {
     BadBlockLog good = BadBlockLog.EMPTY;
     int failures = 0;
     for (SectorRange range : bad.ranges()) {
@@ -76,7 +83,7 @@ public final class BadBlockRepair {
     return good;
   }
 
-  private boolean tryRewrite(Leg leg, SectorRange piece, String word) throws IOException {
+  private boolean tryRewrite(MirrorLeg leg, SectorRange piece, String word) throws IOException {
     ByteBuffer data = ByteBuffer.allocate((int) piece.lengthBytes());
     try {
       read(piece, data, word);
@@ -84,7 +91,7 @@ public final class BadBlockRepair {
       gate.enter();
       try {
         return members.readable(leg.member()).isPresent()
-            && LegIo.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
+            && ParallelMemberIo.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
       } finally {
         gate.exit();
       }
@@ -101,11 +108,12 @@ public final class BadBlockRepair {
   }
 
   /**
-   * Returns whether every sector of the piece is valid on at least one in-sync member, according to the bad-block logs.
+   * Returns whether every sector of the piece is valid on at least one in-sync member, according to
+   * the bad-block logs.
    */
   private static boolean isHeld(MemberSet set, SectorRange piece) {
     BadBlockLog lost = BadBlockLog.of(piece);
-    for (Leg leg : set.inSync()) {
+    for (MirrorLeg leg : set.inSync()) {
       lost = bad(leg.member(), lost);
     }
     return lost.isEmpty();
@@ -113,7 +121,7 @@ public final class BadBlockRepair {
 
   private void read(SectorRange piece, ByteBuffer into, String word) throws IOException {
     MemberSet set = members.current();
-    Optional<Leg> source =
+    Optional<MirrorLeg> source =
         set.inSync().stream().filter(leg -> leg.member().disk().equals(word)).findFirst();
     if (source.isEmpty() || isHeld(set, piece)) {
       repair.gather(piece.startBytes(), into);

@@ -3,10 +3,10 @@ package io.mirrorctl.core.array.internal.io;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.PartialWrite.BadSectors;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.Batch;
@@ -23,15 +23,19 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * One operation that is sent to every member that receives writes. The operation is retried until each of those members has either completed it or been condemned, which means selected to be marked faulty (decision 2).
+ * One operation that is sent to every member that receives writes. The operation is retried until
+ * each of those members has either completed it or been condemned, which means selected to be
+ * marked faulty (decision 2).
  *
  * <p>Threading: used by one thread at a time.
  */
 public final class MemberWrite {
   /**
-   * The state that a write needs: the array's members, and the I/O gate and suspend list that must admit the write.
+   * The state that a write needs: the array's members, and the I/O gate and suspend list that must
+   * admit the write.
    */
-  public record Context(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
+  public record Context(
+      MemberChanges members, IoGate gate, SuspendedWriteRanges suspended, Env env) {}
 
   /** The durability that an operation guarantees. */
   public enum Durable {
@@ -52,7 +56,8 @@ public final class MemberWrite {
     /** Every receiving member has completed the operation. */
     DONE,
     /**
-     * Every member has completed the operation, except members that are about to be marked faulty. The failure of those members has not been recorded yet.
+     * Every member has completed the operation, except members that are about to be marked faulty.
+     * The failure of those members has not been recorded yet.
      */
     UNSETTLED,
     /** A member failed, and may have to be retried. */
@@ -69,15 +74,15 @@ public final class MemberWrite {
     void failed(IOException cause);
   }
 
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final MemberChanges members;
   private final IoGate gate;
-  private final SuspendList suspended;
+  private final SuspendedWriteRanges suspended;
   private final Env env;
   private final SectorRange range;
   private final Durable durable;
   private final Runnable failed;
-  private final LegIo.LegOperation operation;
+  private final ParallelMemberIo.LegOperation operation;
 
   /** The members that have completed the operation. */
   private final Set<Member> done = new HashSet<>(4);
@@ -89,17 +94,19 @@ public final class MemberWrite {
 
   /**
    * Creates an operation that has not started.
+   *
    * @param writes the handler for members that fail
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation; the call precedes any member change that is waiting for the operation to end
+   * @param failed called if no in-sync member could complete the operation; the call precedes any
+   *     member change that is waiting for the operation to end
    */
   MemberWrite(
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       Context way,
       SectorRange range,
       Durable durable,
       Runnable failed,
-      LegIo.LegOperation operation) {
+      ParallelMemberIo.LegOperation operation) {
     this.writes = writes;
     this.members = way.members;
     this.gate = way.gate;
@@ -112,14 +119,16 @@ public final class MemberWrite {
   }
 
   /**
-   * Runs the operation and returns when it may be acknowledged. By then, every receiving member has completed the operation and all member failures have been recorded.
+   * Runs the operation and returns when it may be acknowledged. By then, every receiving member has
+   * completed the operation and all member failures have been recorded.
    */
   public void runUntilAcknowledgeable() throws IOException {
     settle(attempt());
   }
 
   /**
-   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until member failures have been recorded.
+   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until member
+   * failures have been recorded.
    */
   void runOnReceivers() throws IOException {
     Outcome outcome = Outcome.FAILED;
@@ -156,7 +165,10 @@ public final class MemberWrite {
   }
 
   /**
-   * Starts the operation with the next {@link Batch#submit}, if the operation need not wait for anything. In all other respects, this method works like {@link #runUntilAcknowledgeable}. The caller must not block before it submits the batch.
+   * Starts the operation with the next {@link Batch#submit}, if the operation need not wait for
+   * anything. In all other respects, this method works like {@link #runUntilAcknowledgeable}. The
+   * caller must not block before it submits the batch.
+   *
    * @param then notified on a thread that must not block
    * @return false if the operation was not started, in which case nothing has happened
    */
@@ -171,8 +183,9 @@ public final class MemberWrite {
     boolean started = false;
     try {
       if (isPlain()) {
-        List<Leg> targets = members.current().receiving();
-        LegIo.start(targets, operation, batch, env, failures -> ended(targets, failures, then));
+        List<MirrorLeg> targets = members.current().receiving();
+        ParallelMemberIo.start(
+            targets, operation, batch, env, failures -> ended(targets, failures, then));
         started = true;
       }
     } finally {
@@ -192,16 +205,18 @@ public final class MemberWrite {
   }
 
   /**
-   * Handles the completion of an asynchronously started operation, which has not yet left the {@link IoGate}.
+   * Handles the completion of an asynchronously started operation, which has not yet left the
+   * {@link IoGate}.
    */
-  private void ended(List<Leg> targets, List<LegIo.Failure> failures, Acknowledgement then) {
+  private void ended(
+      List<MirrorLeg> targets, List<ParallelMemberIo.Failure> failures, Acknowledgement then) {
     if (failures.isEmpty() && isPlain()) {
       exit();
       then.done();
     } else {
       env.ioWhenPossible(() -> {
         try {
-          settle(judge(targets, failures));
+          settle(evaluateAttempt(targets, failures));
         } catch (IOException e) {
           then.failed(e);
           return;
@@ -216,8 +231,8 @@ public final class MemberWrite {
 
   /** Sends the operation to the receiving members that have not completed it. */
   private Outcome attempt() throws IOException {
-    List<Leg> targets;
-    List<LegIo.Failure> failures;
+    List<MirrorLeg> targets;
+    List<ParallelMemberIo.Failure> failures;
     boolean tried = false;
     enter();
     try {
@@ -225,25 +240,24 @@ public final class MemberWrite {
       if (targets.isEmpty()) {
         return withoutFailure();
       }
-      failures = LegIo.run(targets, operation, env.io());
+      failures = ParallelMemberIo.run(targets, operation, env.io());
       tried = true;
     } finally {
       if (!tried) {
         exit();
       }
     }
-    return judge(targets, failures);
+    return evaluateAttempt(targets, failures);
   }
 
-  /**
-   * Evaluates the result of an attempt, and leaves the {@link IoGate}.
-   */
-  private Outcome judge(List<Leg> targets, List<LegIo.Failure> failures) throws IOException {
+  /** Evaluates the result of an attempt, and leaves the {@link IoGate}. */
+  private Outcome evaluateAttempt(List<MirrorLeg> targets, List<ParallelMemberIo.Failure> failures)
+      throws IOException {
     boolean nowhere = false;
     Outcome withoutFailure;
     try {
       withoutFailure = withoutFailure();
-      for (Leg leg : targets) {
+      for (MirrorLeg leg : targets) {
         done.add(leg.member());
       }
       failures.forEach(failure -> done.remove(failure.leg().member()));
@@ -253,7 +267,8 @@ public final class MemberWrite {
       if (!failures.isEmpty() || isAnyBad()) {
         noteOverwritten(targets);
         boolean isLoss =
-            !failures.isEmpty() && failures.stream().allMatch(LegIo.Failure::isCacheLoss);
+            !failures.isEmpty()
+                && failures.stream().allMatch(ParallelMemberIo.Failure::isCacheLoss);
         nowhere = !isDone(failures) && !isLoss;
         if (nowhere) {
           failed.run();
@@ -273,7 +288,7 @@ public final class MemberWrite {
       members.allFailed();
       throw failures.getFirst().cause();
     }
-    for (LegIo.Failure failure : failures) {
+    for (ParallelMemberIo.Failure failure : failures) {
       if (!writes.lose(failure) && !failure.isCacheLoss()) {
         writes.doubt(failure, durable);
       }
@@ -281,9 +296,9 @@ public final class MemberWrite {
     return Outcome.FAILED;
   }
 
-  private void noteOverwritten(List<Leg> targets) {
+  private void noteOverwritten(List<MirrorLeg> targets) {
     overwritten = new LinkedHashMap<>(overwritten);
-    for (Leg leg : targets) {
+    for (MirrorLeg leg : targets) {
       Member member = leg.member();
       overwritten.put(
           member,
@@ -295,14 +310,16 @@ public final class MemberWrite {
   }
 
   /**
-   * Returns the outcome of an attempt in which no member failed. The caller must be inside the {@link IoGate}. Otherwise a member change could already have completed and hidden the fact that the attempt skipped a member.
+   * Returns the outcome of an attempt in which no member failed. The caller must be inside the
+   * {@link IoGate}. Otherwise a member change could already have completed and hidden the fact that
+   * the attempt skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
   }
 
   private boolean isAnyBad() {
-    for (Leg leg : members.current().receiving()) {
+    for (MirrorLeg leg : members.current().receiving()) {
       if (!leg.member().badBlocks().isEmpty()) {
         return true;
       }
@@ -316,10 +333,10 @@ public final class MemberWrite {
    *
    * @param failures the failures, which may include members that completed a part
    */
-  private boolean isDone(List<LegIo.Failure> failures) {
+  private boolean isDone(List<ParallelMemberIo.Failure> failures) {
     BadBlockLog missing = BadBlockLog.of(range);
     boolean somewhere = false;
-    for (Leg leg : members.current().inSync()) {
+    for (MirrorLeg leg : members.current().inSync()) {
       Member member = leg.member();
       BadBlockLog refused =
           failures.stream()
@@ -338,7 +355,8 @@ public final class MemberWrite {
   }
 
   /**
-   * Enters the {@link IoGate} and the {@link SuspendList}. The operation holds neither of them while it waits for a member change or for a resync window.
+   * Enters the {@link IoGate} and the {@link SuspendedWriteRanges}. The operation holds neither of
+   * them while it waits for a member change or for a resync window.
    */
   private void enter() throws IOException {
     gate.enter();
@@ -354,8 +372,8 @@ public final class MemberWrite {
     gate.exit();
   }
 
-  private ImmutableList<Leg> targets() {
-    ImmutableList<Leg> receiving = members.current().receiving();
+  private ImmutableList<MirrorLeg> targets() {
+    ImmutableList<MirrorLeg> receiving = members.current().receiving();
     if (done.isEmpty() && !members.isUnsettled()) {
       return receiving;
     }

@@ -13,11 +13,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * A lock that grants ranges of the array to one user at a time, in the order of the requests (invariant I12). Writes, range copies, repairs of read errors, and windows in which no write is allowed all use this lock.
+ * A lock that grants ranges of the array to one user at a time, in the order of the requests
+ * (invariant I12). Writes, range copies, repairs of read errors, and windows in which no write is
+ * allowed all use this lock.
  *
- * <p>Two overlapping ranges are never locked at the same time, and overlapping requests are served in order of arrival. Requests that do not overlap do not wait for each other.
+ * <p>Two overlapping ranges are never locked at the same time, and overlapping requests are served
+ * in order of arrival. Requests that do not overlap do not wait for each other.
  *
- * <p>Threading: safe to call from any thread. A range may be released by a different thread from the one that acquired it. There is one internal lock, which is never held across I/O. The cost grows with the number of holders and waiters, which the NBD server bounds.
+ * <p>Threading: safe to call from any thread. A range may be released by a different thread from
+ * the one that acquired it. There is one internal lock, which is never held across I/O. The cost
+ * grows with the number of holders and waiters, which the NBD server bounds.
  */
 public final class RangeLock {
   private static final SectorRange NONE = new SectorRange(0, 0);
@@ -26,18 +31,18 @@ public final class RangeLock {
   private final List<Hold> queue = new ArrayList<>();
 
   /**
-   * The size of the queue. The field is changed only under the internal lock, but is volatile so that readers can detect an empty queue without locking.
+   * The size of the queue. The field is changed only under the internal lock, but is volatile so
+   * that readers can detect an empty queue without locking.
    */
   private volatile int size;
 
-  /**
-   * A locked range, which stays locked until this object is closed.
-   */
+  /** A locked range, which stays locked until this object is closed. */
   public final class Hold implements AutoCloseable {
     private final SectorRange range;
 
     /**
-     * A second range that is acquired and released together with the first; empty if there is only one range.
+     * A second range that is acquired and released together with the first; empty if there is only
+     * one range.
      */
     private final SectorRange second;
 

@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.ReadPolicy;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -16,16 +16,20 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * The selector of the members to which a read goes. The selector applies the {@link ReadPolicy} to the members that have valid data.
+ * The selector of the members to which a read goes. The selector applies the {@link ReadPolicy} to
+ * the members that have valid data.
  */
 public final class ReadMemberSelector {
   private final MemberChanges members;
   private final RangeLock ranges;
   private final WriteIntentBitmap bitmap;
-  private final ReadSelection policy;
+  private final ReadBalancingStrategy policy;
 
   public ReadMemberSelector(
-      ReadSelection policy, MemberChanges members, RangeLock ranges, WriteIntentBitmap bitmap) {
+      ReadBalancingStrategy policy,
+      MemberChanges members,
+      RangeLock ranges,
+      WriteIntentBitmap bitmap) {
     this.members = members;
     this.ranges = ranges;
     this.bitmap = bitmap;
@@ -33,11 +37,13 @@ public final class ReadMemberSelector {
   }
 
   /** A contiguous range of bytes that is read from one member. */
-  public record Part(Leg leg, long offset, long length) {}
+  public record Part(MirrorLeg leg, long offset, long length) {}
 
   /**
    * Splits a range into at most the given number of parts, starting at the offset.
-   * @param unsettled true to assume that the members may differ in the range; false to let this method check
+   *
+   * @param unsettled true to assume that the members may differ in the range; false to let this
+   *     method check
    */
   public List<Part> parts(MemberSet set, long offset, long length, int most, boolean unsettled)
       throws IOException {
@@ -46,7 +52,7 @@ public final class ReadMemberSelector {
     while (at < offset + length) {
       long end = Math.min(endOfRun(set, at), offset + length);
       boolean settled = !unsettled && isSettled(set, at, end - at);
-      Leg leg = reader(set, at, end - at, settled);
+      MirrorLeg leg = reader(set, at, end - at, settled);
       Part last = parts.isEmpty() ? null : parts.getLast();
       if (last != null && last.leg().member() == leg.member()) {
         parts.set(parts.size() - 1, new Part(leg, last.offset(), last.length() + end - at));
@@ -68,17 +74,18 @@ public final class ReadMemberSelector {
     if (set.inSync().size() == 1) {
       return Long.MAX_VALUE;
     }
-    long unit = ReadSelection.UNIT_BYTES;
+    long unit = ReadBalancingStrategy.UNIT_BYTES;
     long start = at / unit * unit;
     boolean bad = set.inSync().stream().anyMatch(leg -> !leg.member().isGood(start, unit));
     long run = bad ? BadBlocks.PIECE_BYTES : unit;
     return (at / run + 1) * run;
   }
 
-  private Leg reader(MemberSet set, long offset, long length, boolean settled) throws IOException {
-    long unitNumber = offset / ReadSelection.UNIT_BYTES;
-    Predicate<Leg> usable = leg -> isUsable(leg, offset, length);
-    Predicate<Leg> better =
+  private MirrorLeg reader(MemberSet set, long offset, long length, boolean settled)
+      throws IOException {
+    long unitNumber = offset / ReadBalancingStrategy.UNIT_BYTES;
+    Predicate<MirrorLeg> usable = leg -> isUsable(leg, offset, length);
+    Predicate<MirrorLeg> better =
         settled
             ? leg -> !policy.dependsOnSettled() || !leg.member().device().isLagging()
             : leg -> leg.member().isGood(offset, length);
@@ -86,8 +93,8 @@ public final class ReadMemberSelector {
     long start = offset / bytes * bytes;
     long end = Math.ceilDiv(offset + length, bytes) * bytes;
     // Prefer the member from which a resync would copy these pieces.
-    Predicate<Leg> best = settled ? better : leg -> leg.member().isGood(start, end - start);
-    Optional<Leg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
+    Predicate<MirrorLeg> best = settled ? better : leg -> leg.member().isGood(start, end - start);
+    Optional<MirrorLeg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
     return reader
         .or(() -> policy.choose(set, unitNumber, settled, usable.and(better)))
         .or(() -> policy.choose(set, unitNumber, settled, usable))
@@ -98,12 +105,14 @@ public final class ReadMemberSelector {
                     .formatted(SectorRange.coveringBytes(offset, length))));
   }
 
-  private boolean isUsable(Leg leg, long offset, long length) {
+  private boolean isUsable(MirrorLeg leg, long offset, long length) {
     return leg.member().canRead(offset, length) && !members.isCondemned(leg.member());
   }
 
   /**
-   * Returns whether another responsive member has the same data, so that the read need not wait for the selected member. The result is false if other nodes may be writing, because the members may then differ.
+   * Returns whether another responsive member has the same data, so that the read need not wait for
+   * the selected member. The result is false if other nodes may be writing, because the members may
+   * then differ.
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1
@@ -116,7 +125,8 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether all in-sync members have the same data in the range. Also returns true if the {@link ReadPolicy} would choose the same member regardless of any differences.
+   * Returns whether all in-sync members have the same data in the range. Also returns true if the
+   * {@link ReadPolicy} would choose the same member regardless of any differences.
    */
   boolean isSettled(MemberSet set, long offset, long length) {
     if (set.inSync().size() == 1 || !policy.dependsOnSettled()) {
@@ -127,7 +137,8 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the part may contain a write that a failed member lacks. Until that member's failure is recorded on disk, the array could return the member's old data after a restart.
+   * Returns whether the part may contain a write that a failed member lacks. Until that member's
+   * failure is recorded on disk, the array could return the member's old data after a restart.
    */
   boolean mayBeUndone(MemberSet set, Part part) {
     return set.inSync().size() > 1

@@ -3,7 +3,8 @@ package io.mirrorctl.core.array.internal.io;
 import java.nio.ByteBuffer;
 
 /**
- * Data that reads have to return although it is not on the members. A read-only array uses an overlay for interrupted writes that it cannot complete.
+ * Data that reads have to return although it is not on the members. A read-only array uses an
+ * overlay for interrupted writes that it cannot complete.
  */
 public interface ReadOverlay {
   /** Copies the overlapping part of this data into the buffer of a read at the given offset. */

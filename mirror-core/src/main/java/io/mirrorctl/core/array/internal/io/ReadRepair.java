@@ -4,10 +4,10 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -31,28 +31,33 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The handler for a read that has failed on one member. The handler reads the data from another member, writes that data over the unreadable sectors, and reads the sectors again to verify them. The range is locked in the meantime, so that older data cannot overwrite a concurrent write. A member is failed if it cannot be repaired, has had too many errors, or is gone altogether. The last in-sync member is never failed; its error is returned to the client. On a read-only array nothing is repaired.
+ * The handler for a read that has failed on one member. The handler reads the data from another
+ * member, writes that data over the unreadable sectors, and reads the sectors again to verify them.
+ * The range is locked in the meantime, so that older data cannot overwrite a concurrent write. A
+ * member is failed if it cannot be repaired, has had too many errors, or is gone altogether. The
+ * last in-sync member is never failed; its error is returned to the client. On a read-only array
+ * nothing is repaired.
  */
 public final class ReadRepair {
   private final RangeLock ranges;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
   private final MemberChanges members;
   private final IoGate gate;
   private final ArrayOptions options;
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
 
-  private volatile Supplier<Optional<ReplacementCheck>> verifier = Optional::empty;
+  private volatile Supplier<Optional<ReadRepairDataCheck>> verifier = Optional::empty;
 
   public ReadRepair(
       ArrayOptions options,
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       MemberChanges members,
       IoGate gate,
       RangeLock ranges,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       Consumer<ArrayEvent> events,
       ClusterPort cluster) {
@@ -68,17 +73,20 @@ public final class ReadRepair {
   }
 
   /**
-   * Sets the supplier of the verifier for replacement data. A verifier exists only while the array has checksums.
+   * Sets the supplier of the verifier for replacement data. A verifier exists only while the array
+   * has checksums.
    */
-  public void verifyBy(Supplier<Optional<ReplacementCheck>> current) {
+  public void verifyBy(Supplier<Optional<ReadRepairDataCheck>> current) {
     verifier = current;
   }
 
   /**
    * Fills the buffer from a member that can be read, and repairs the failed member if possible.
-   * @param rangeHeld whether the caller has already locked the range; on a clustered array nothing is repaired in that case, because another node may be copying that range
+   *
+   * @param rangeHeld whether the caller has already locked the range; on a clustered array nothing
+   *     is repaired in that case, because another node may be copying that range
    */
-  void read(LegIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
+  void read(ParallelMemberIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     if (rangeHeld) {
       readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
@@ -101,23 +109,28 @@ public final class ReadRepair {
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while a read error waited to be repaired");
+      throw new InterruptedIOException("interrupted while waiting to repair a read error");
     }
   }
 
   /**
-   * Fills the buffer from a member that can be read. The caller must have locked the range and must hold a resync window for it, so that no other node copies or writes there.
+   * Fills the buffer from a member that can be read. The caller must have locked the range and must
+   * hold a resync window for it, so that no other node copies or writes there.
    */
-  public void readInWindow(LegIo.Failure failure, long offset, ByteBuffer into) throws IOException {
+  public void readInWindow(ParallelMemberIo.Failure failure, long offset, ByteBuffer into)
+      throws IOException {
     readHeld(failure, offset, into, failure.leg().member(), true);
   }
 
   /**
-   * Fills the buffer with all sectors of the range that at least one member can read. A sector counts as lost only if the disks report medium errors, because after any other error the sector may be readable next time.
+   * Fills the buffer with all sectors of the range that at least one member can read. A sector
+   * counts as lost only if the disks report medium errors, because after any other error the sector
+   * may be readable next time.
+   *
    * @param first the failure of the member from which the range was first requested, if any
    * @return the sectors that no member can read
    */
-  public BadBlockLog salvage(Optional<LegIo.Failure> first, long offset, ByteBuffer into)
+  public BadBlockLog salvage(Optional<ParallelMemberIo.Failure> first, long offset, ByteBuffer into)
       throws IOException {
     var errors = new Errors();
     if (first.isPresent()) {
@@ -145,12 +158,12 @@ public final class ReadRepair {
     var array = new SectorRange(0, Math.max(sectors.end(), members.current().sizeSectors()));
     return verifier.get().isEmpty()
         ? sectors
-        : AlignedRequests.blocks(offset, length).intersection(array);
+        : SectorAlignmentAdapter.blocks(offset, length).intersection(array);
   }
 
   private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
-    Optional<ReplacementCheck> current = verifier.get();
+    Optional<ReadRepairDataCheck> current = verifier.get();
     return current.isEmpty()
         || unreadable.isEmpty()
         || current.get().verifyReplacement(offset, data, unreadable);
@@ -170,7 +183,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Returns whether the disk can be read at another location. If the disk cannot be read there either, its error may be unrelated to the requested sectors.
+   * Returns whether the disk can be read at another location. If the disk cannot be read there
+   * either, its error may be unrelated to the requested sectors.
    */
   private boolean isResponsive(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
@@ -188,14 +202,14 @@ public final class ReadRepair {
   }
 
   private void readHeld(
-      LegIo.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
+      ParallelMemberIo.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
       throws IOException {
     var errors = new Errors();
     count(first, errors);
     readPieces(offset, into, errors, asked, mends);
   }
 
-  private void count(LegIo.Failure failure, Errors errors) throws IOException {
+  private void count(ParallelMemberIo.Failure failure, Errors errors) throws IOException {
     errors.add(failure);
     if (!failure.isMediumError()) {
       writes.lose(failure);
@@ -210,7 +224,7 @@ public final class ReadRepair {
     /** Whether an error occurred that was not a medium error. */
     private boolean others;
 
-    void add(LegIo.Failure failure) {
+    void add(ParallelMemberIo.Failure failure) {
       others |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
       if (failure.isMediumError() && counted.add(failure.leg().member())) {
         failure.leg().member().readErrors().incrementAndGet();
@@ -223,16 +237,17 @@ public final class ReadRepair {
     private static final long serialVersionUID = 1L;
 
     private final transient SectorRange range;
-    private final transient LegIo.@Nullable Failure last;
+    private final transient ParallelMemberIo.@Nullable Failure last;
 
-    UnreadableException(SectorRange range, LegIo.@Nullable Failure last) {
+    UnreadableException(SectorRange range, ParallelMemberIo.@Nullable Failure last) {
       this.range = range;
       this.last = last;
     }
   }
 
   /**
-   * Fills the buffer piece by piece, reading each piece from the member that normally serves it. The caller must have locked the range and must hold a resync window for it.
+   * Fills the buffer piece by piece, reading each piece from the member that normally serves it.
+   * The caller must have locked the range and must hold a resync window for it.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -240,7 +255,9 @@ public final class ReadRepair {
 
   /**
    * Reads a range piece by piece.
-   * @param asked the member that the caller wanted to read, or null for any member. The preferred member supplies every piece that it can read, so that a check compares that member's data.
+   *
+   * @param asked the member that the caller wanted to read, or null for any member. The preferred
+   *     member supplies every piece that it can read, so that a check compares that member's data.
    */
   private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {
@@ -262,7 +279,7 @@ public final class ReadRepair {
   private void readPiece(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {
     Set<Member> unreadable = new LinkedHashSet<>();
-    LegIo.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
+    ParallelMemberIo.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
     while (failure != null) {
       Member bad = failure.leg().member();
       unreadable.add(bad);
@@ -279,22 +296,22 @@ public final class ReadRepair {
   }
 
   /** Reads from another member. Returns the next failure, or null once the buffer is filled. */
-  private LegIo.Failure readOther(
-      long offset, ByteBuffer into, Set<Member> failed, Member asked, LegIo.Failure last)
+  private ParallelMemberIo.Failure readOther(
+      long offset, ByteBuffer into, Set<Member> failed, Member asked, ParallelMemberIo.Failure last)
       throws IOException {
     gate.enter();
     try {
-      Predicate<Leg> readable =
+      Predicate<MirrorLeg> readable =
           leg ->
               !failed.contains(leg.member())
                   && !members.isCondemned(leg.member())
                   && leg.member().canRead(offset, into.remaining());
       MemberSet set = members.current();
-      ReadSelection policy = ReadSelection.of(options.readPolicy());
-      long unit = offset / ReadSelection.UNIT_BYTES;
-      Predicate<Leg> good =
+      ReadBalancingStrategy policy = ReadBalancingStrategy.of(options.readPolicy());
+      long unit = offset / ReadBalancingStrategy.UNIT_BYTES;
+      Predicate<MirrorLeg> good =
           leg -> readable.test(leg) && leg.member().isGood(offset, into.remaining());
-      Optional<Leg> other =
+      Optional<MirrorLeg> other =
           set.inSync().stream()
               .filter(leg -> leg.member() == asked && readable.test(leg))
               .findFirst()
@@ -303,7 +320,8 @@ public final class ReadRepair {
       if (other.isEmpty()) {
         throw new UnreadableException(SectorRange.coveringBytes(offset, into.remaining()), last);
       }
-      return LegIo.attempt(other.get(), leg -> leg.member().read(offset, into.duplicate()))
+      return ParallelMemberIo.attempt(
+              other.get(), leg -> leg.member().read(offset, into.duplicate()))
           .orElse(null);
     } finally {
       gate.exit();
@@ -312,7 +330,7 @@ public final class ReadRepair {
 
   /** Returns the error to report to the caller of the read. */
   private IOException toCallerError(UnreadableException e) {
-    LegIo.Failure last = e.last;
+    ParallelMemberIo.Failure last = e.last;
     if (last == null) {
       return new DeviceException(
           IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
@@ -327,9 +345,9 @@ public final class ReadRepair {
   private void repairAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
     for (Member member : failed) {
       gate.enter();
-      LegIo.Failure failure;
+      ParallelMemberIo.Failure failure;
       try {
-        failure = members.readable(member).map(leg -> mend(leg, offset, good)).orElse(null);
+        failure = members.readable(member).map(leg -> repair(leg, offset, good)).orElse(null);
       } finally {
         gate.exit();
       }
@@ -342,24 +360,23 @@ public final class ReadRepair {
     }
   }
 
-  private LegIo.Failure mend(Leg leg, long offset, ByteBuffer good) {
+  private ParallelMemberIo.Failure repair(MirrorLeg leg, long offset, ByteBuffer good) {
     Member member = leg.member();
     SectorRange range = SectorRange.coveringBytes(offset, good.remaining());
     int count = member.readErrors().get();
     if (count > options.maxReadErrors()) {
-      return new LegIo.Failure(
+      return new ParallelMemberIo.Failure(
           leg,
           new DeviceException(
               IoFailure.MEDIUM,
               "%s: more than %d read errors, the last at sectors %s"
                   .formatted(member, options.maxReadErrors(), range)));
     }
-    return LegIo.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
+    return ParallelMemberIo.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count))
+        .orElse(null);
   }
 
-  /**
-   * Reads back data that was written, and throws an exception if the data differs.
-   */
+  /** Reads back data that was written, and throws an exception if the data differs. */
   static void verifyWritten(Member member, SectorRange range, ByteBuffer written)
       throws IOException {
     ByteBuffer again = ByteBuffer.allocate(written.remaining());
@@ -385,7 +402,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Durably overwrites a member's data with the correct data, and verifies the write by reading it back.
+   * Durably overwrites a member's data with the correct data, and verifies the write by reading it
+   * back.
    */
   public static void overwrite(Member member, SectorRange range, ByteBuffer good)
       throws IOException {

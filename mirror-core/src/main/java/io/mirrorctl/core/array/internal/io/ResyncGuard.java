@@ -7,7 +7,9 @@ import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
- * A hook through which a higher-level feature, such as checksums, keeps client requests consistent with a resync that may select any in-sync member as its source. While the feature is off, no request is affected.
+ * A hook through which a higher-level feature, such as checksums, keeps client requests consistent
+ * with a resync that may select any in-sync member as its source. While the feature is off, no
+ * request is affected.
  */
 public interface ResyncGuard {
   /** Returns whether a read has to lock its range and call {@link #reconcile}. */
@@ -19,9 +21,7 @@ public interface ResyncGuard {
   /** Replaces the data of a read with the data that the resync will keep. */
   void reconcile(long offset, ByteBuffer data) throws IOException;
 
-  /**
-   * Returns the blocks that {@link #verifyBeforeWrite} would read. This method does not wait.
-   */
+  /** Returns the blocks that {@link #verifyBeforeWrite} would read. This method does not wait. */
   List<SectorRange> partialBlocks(long offset, long length);
 
   /**

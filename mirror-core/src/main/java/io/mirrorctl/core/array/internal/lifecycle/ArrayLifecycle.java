@@ -13,15 +13,15 @@ import io.mirrorctl.core.array.internal.assembly.MissingMembers;
 import io.mirrorctl.core.array.internal.atomic.RedoReplay;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.ArrayHalt;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.management.ProposedChange;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.array.internal.ownership.OwnershipClaims;
 import io.mirrorctl.core.array.internal.ownership.SharedDiskVerifier;
@@ -29,9 +29,9 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumCodec;
-import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -45,9 +45,12 @@ import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
 /**
- * Manages this node's use of an array, from start to stop. The ownership record of a clustered array is written before anything else is written to the members. After the array has stopped, this node writes nothing more to the members.
+ * Manages this node's use of an array, from start to stop. The ownership record of a clustered
+ * array is written before anything else is written to the members. After the array has stopped,
+ * this node writes nothing more to the members.
  *
- * <p>Threading: {@link #begin} must be called first; the other methods may be called from any thread.
+ * <p>Threading: {@link #begin} must be called first; the other methods may be called from any
+ * thread.
  */
 public final class ArrayLifecycle {
   private static final System.Logger LOG = System.getLogger(ArrayLifecycle.class.getName());
@@ -57,10 +60,10 @@ public final class ArrayLifecycle {
   private final BitmapKind kind;
   private final IoGate gate;
   private final ArrayHalt halt;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final MetadataAreas areas;
-  private final ExpectedDisks expected;
-  private final ProposedChange proposed;
+  private final DiskIdentityMonitor expected;
+  private final PendingMemberChange proposed;
   private final Consumer<ArrayEvent> events;
   private final Env env;
   private final ArrayChecksums checksums;
@@ -71,7 +74,7 @@ public final class ArrayLifecycle {
   private final ArrayOptions options;
   private final RedoReplay replay;
   private final BitmapDaemon daemon;
-  private final UnresponsiveDisks silent;
+  private final UnresponsiveDiskPolicy silent;
   private final LongSupplier clientRequests;
   private long requests;
 
@@ -94,11 +97,11 @@ public final class ArrayLifecycle {
       MemberChanges members,
       IoGate gate,
       ArrayHalt halt,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       MetadataAreas areas,
-      ExpectedDisks expected,
-      ProposedChange proposed,
+      DiskIdentityMonitor expected,
+      PendingMemberChange proposed,
       Consumer<ArrayEvent> events,
       ClusterPort cluster,
       Env env,
@@ -108,7 +111,7 @@ public final class ArrayLifecycle {
       ArrayStart start,
       ArrayStop stop,
       Runnable afterCleanStop,
-      UnresponsiveDisks silent,
+      UnresponsiveDiskPolicy silent,
       LongSupplier clientRequests) {
     this.name = name;
     this.uuid = uuid;
@@ -178,7 +181,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Checks the member disks. While clients are idle, a disk is accessed only if it is known to be unreachable.
+   * Checks the member disks. While clients are idle, a disk is accessed only if it is known to be
+   * unreachable.
    */
   private void checkDisks() {
     silent.poll();
@@ -189,8 +193,10 @@ public final class ArrayLifecycle {
     }
     requests = now;
     var how =
-        cluster.isShared() ? ExpectedDisks.CheckLevel.PATIENT : ExpectedDisks.CheckLevel.BRIEF;
-    for (Leg leg : members.current().receiving()) {
+        cluster.isShared()
+            ? DiskIdentityMonitor.CheckLevel.PATIENT
+            : DiskIdentityMonitor.CheckLevel.BRIEF;
+    for (MirrorLeg leg : members.current().receiving()) {
       try {
         expected.check(leg, how);
       } catch (DeviceException e) {
@@ -242,19 +248,22 @@ public final class ArrayLifecycle {
       return;
     }
     Map<String, Superblock> disks = new LinkedHashMap<>();
-    for (Leg leg : members.current().inSync()) {
+    for (MirrorLeg leg : members.current().inSync()) {
       disks.put(leg.member().disk(), leg.member().superblock());
     }
     Map<UUID, Long> eventCounts =
         members.current().legs().stream()
-            .map(Leg::member)
+            .map(MirrorLeg::member)
             .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
     boolean membersMissing = !MissingMembers.of(plan.placed(), plan.freshest()).numbers().isEmpty();
     cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
   }
 
   /**
-   * Records the start of the array in the cluster. The first node records the members in the cluster before it writes their superblocks with the next event count. In the opposite order, a crash could leave a disk that no longer lists the missing members, while the cluster still allows a start from those members.
+   * Records the start of the array in the cluster. The first node records the members in the
+   * cluster before it writes their superblocks with the next event count. In the opposite order, a
+   * crash could leave a disk that no longer lists the missing members, while the cluster still
+   * allows a start from those members.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -288,9 +297,7 @@ public final class ArrayLifecycle {
     notices = notices.and(replay.notices());
   }
 
-  /**
-   * Returns the notices that were issued when the array started and that still apply.
-   */
+  /** Returns the notices that were issued when the array started and that still apply. */
   public ImmutableList<String> notices() {
     return notices.at(members.current());
   }
@@ -312,7 +319,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A pending interrupt is deferred until the disks are closed.
+   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
+   * pending interrupt is deferred until the disks are closed.
    */
   public void end() throws IOException {
     ending.lock();
@@ -358,7 +366,7 @@ public final class ArrayLifecycle {
 
   private void closeDevices() throws IOException {
     IOException first = null;
-    for (Leg leg : members.current().legs()) {
+    for (MirrorLeg leg : members.current().legs()) {
       try {
         leg.member().close();
       } catch (IOException e) {
@@ -380,16 +388,16 @@ public final class ArrayLifecycle {
    * The owner that is named in the ownership records when a standalone node uses a clustered array.
    */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
-    private final ClaimOwner owner;
+    private final ArrayOwnerIdentity owner;
     private final Consumer<String> overruled;
 
     StandaloneClaimant(String node, Env env, Consumer<String> overruled) {
-      this.owner = ClaimOwner.alone(env.randomUuid(), node);
+      this.owner = ArrayOwnerIdentity.alone(env.randomUuid(), node);
       this.overruled = overruled;
     }
 
     @Override
-    public ClaimOwner owner() {
+    public ArrayOwnerIdentity owner() {
       return owner;
     }
 

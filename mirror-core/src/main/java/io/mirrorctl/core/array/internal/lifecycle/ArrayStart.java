@@ -2,15 +2,15 @@ package io.mirrorctl.core.array.internal.lifecycle;
 
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.LateEffects;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
 import io.mirrorctl.core.array.internal.assembly.Assembly;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -23,27 +23,29 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks mark the array as dirty, and this node's bitmap slot contains the bits of all slots for which the node is responsible.
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
+ * mark the array as dirty, and this node's bitmap slot contains the bits of all slots for which the
+ * node is responsible.
  */
 public final class ArrayStart {
   private final BitmapKind kind;
   private final ArrayOptions options;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final SlotStorage storage;
+  private final BitmapSlotStorage storage;
   private final Env env;
   private final MemberChanges members;
   private final ClusterPort cluster;
-  private final Superblocks superblocks;
+  private final SuperblockWriter superblocks;
 
   public ArrayStart(
       BitmapKind kind,
       ArrayOptions options,
       MemberChanges members,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      SlotStorage storage,
-      Superblocks superblocks,
+      BitmapSlotStorage storage,
+      SuperblockWriter superblocks,
       ClusterPort cluster,
       Env env) {
     this.kind = kind;
@@ -77,8 +79,8 @@ public final class ArrayStart {
       members.change(set -> set);
       leaveTraceWithoutBitmap(kind, members);
     }
-    Optional<LateEffects> late = cluster.late();
-    if (late.filter(LateEffects::metadata).isPresent()) {
+    Optional<PostLeaseWriteImpact> late = cluster.late();
+    if (late.filter(PostLeaseWriteImpact::metadata).isPresent()) {
       // No slot reliably shows which bits were cleared at lower event counts.
       long events = members.current().events();
       bitmap.updateHeader(header ->
@@ -98,7 +100,9 @@ public final class ArrayStart {
   }
 
   /**
-   * Records in the superblocks which members are being rebuilt. This must happen first, because a member's bitmap slots reveal that it is outdated only until the slots are written. An absent member may record a different state with the current event count.
+   * Records in the superblocks which members are being rebuilt. This must happen first, because a
+   * member's bitmap slots reveal that it is outdated only until the slots are written. An absent
+   * member may record a different state with the current event count.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -106,9 +110,9 @@ public final class ArrayStart {
     // written later, so the count must not increase here.
     boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
-    List<LegIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
+    List<ParallelMemberIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
     failures.addAll(superblocks.write(set, told, false));
-    for (LegIo.Failure failure : failures) {
+    for (ParallelMemberIo.Failure failure : failures) {
       if (!members.condemn(failure)) {
         throw failure.cause();
       }
@@ -116,9 +120,11 @@ public final class ArrayStart {
   }
 
   /**
-   * Marks for resync the ranges in which delayed writes of this node may have left the members different. If a delayed write may have hit a bitmap slot, the whole array is marked, because the slot may have a new owner.
+   * Marks for resync the ranges in which delayed writes of this node may have left the members
+   * different. If a delayed write may have hit a bitmap slot, the whole array is marked, because
+   * the slot may have a new owner.
    */
-  private void markLate(LateEffects late) throws IOException {
+  private void markLate(PostLeaseWriteImpact late) throws IOException {
     List<SectorRange> needed =
         late.metadata()
             ? List.of(new SectorRange(0, members.current().sizeSectors()))
@@ -129,7 +135,10 @@ public final class ArrayStart {
   }
 
   /**
-   * Increments the event count once more if the array has no bitmap. Such an array has no bitmap slot with a trace, so it increments the count twice when it starts and stops. A crash makes a member miss at most one increment, so a member that has missed both increments is known to be stale.
+   * Increments the event count once more if the array has no bitmap. Such an array has no bitmap
+   * slot with a trace, so it increments the count twice when it starts and stops. A crash makes a
+   * member miss at most one increment, so a member that has missed both increments is known to be
+   * stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberChanges members) throws IOException {
     if (kind == BitmapKind.NONE) {

@@ -4,18 +4,18 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NextBitmap;
-import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.io.ArrayData;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.DiskCompatibility;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.BitmapChange;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.array.internal.metadata.BitmapReplacement;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
@@ -25,34 +25,36 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Performs this node's last metadata updates when it stops an array. These updates clear bitmap bits, record in the superblocks whether the members are identical, and apply any requested change of the bitmap or the logical block size.
+ * Performs this node's last metadata updates when it stops an array. These updates clear bitmap
+ * bits, record in the superblocks whether the members are identical, and apply any requested change
+ * of the bitmap or the logical block size.
  */
 public final class ArrayStop {
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final RedoReservation redo;
+  private final RedoAreaReservation redo;
   private final ArrayChecksums checksums;
   private final MemberChanges members;
   private final ClusterPort cluster;
-  private final ArrayData data;
-  private final Superblocks superblocks;
-  private volatile Optional<BitmapChange> change = Optional.empty();
+  private final ArrayIoPath data;
+  private final SuperblockWriter superblocks;
+  private volatile Optional<BitmapReplacement> change = Optional.empty();
   private volatile Optional<SectorSize> nextSectorSize = Optional.empty();
 
   public ArrayStop(
-      ArrayAccess access,
+      ArrayAccessMode access,
       BitmapKind kind,
       SectorSize sectorSize,
       MemberChanges members,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      Superblocks superblocks,
+      SuperblockWriter superblocks,
       ClusterPort cluster,
-      ArrayData data,
-      RedoReservation redo,
+      ArrayIoPath data,
+      RedoAreaReservation redo,
       ArrayChecksums checksums) {
     this.access = access;
     this.kind = kind;
@@ -77,11 +79,12 @@ public final class ArrayStop {
 
   /** Throws an exception if the array cannot use the given bitmap. */
   public void checkBitmap(NextBitmap next) throws IOException {
-    BitmapChange _ = planBitmap(next);
+    BitmapReplacement _ = planBitmap(next);
   }
 
   /**
-   * Schedules a change of the logical block size, which the last metadata update records in the superblocks. A value of 0 removes the recorded size.
+   * Schedules a change of the logical block size, which the last metadata update records in the
+   * superblocks. A value of 0 removes the recorded size.
    */
   public void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);
@@ -116,16 +119,17 @@ public final class ArrayStop {
     return sectorSize.source() == SectorSize.Source.MD_FIELD;
   }
 
-  private static int sectorBytes(Leg leg) {
+  private static int sectorBytes(MirrorLeg leg) {
     return leg.member().device().blockSizes().minimum();
   }
 
   /**
-   * Rejects members whose sectors are larger than the array's sectors. The array's smaller sectors would have to be emulated by read-modify-write, which is safe only on a single node.
+   * Rejects members whose sectors are larger than the array's sectors. The array's smaller sectors
+   * would have to be emulated by read-modify-write, which is safe only on a single node.
    */
   private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
     int bytes = sectorSize.bytes();
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       if (sectorBytes(leg) > bytes) {
         throw ArrayException.refused(
             "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; replace such disks with disks that have %1$d-byte sectors, or copy the files to a new clustered array"
@@ -137,12 +141,12 @@ public final class ArrayStop {
   /** Throws an exception if the array cannot use the given logical block size. */
   public void checkLogicalBlockSize(int bytes) throws IOException {
     access.checkWritable();
-    for (Leg leg : members.current().notFaulty()) {
+    for (MirrorLeg leg : members.current().notFaulty()) {
       DiskCompatibility.checkLogicalBlockSize(leg.member().device(), bytes);
     }
   }
 
-  private BitmapChange planBitmap(NextBitmap next) throws IOException {
+  private BitmapReplacement planBitmap(NextBitmap next) throws IOException {
     access.checkWritable();
     checksums.checkDisabled();
     MemberSet set = members.current();
@@ -154,7 +158,7 @@ public final class ArrayStop {
       redo.checkNone(); // Each slot needs its own space in the redo area.
       checkNoSectorEmulation(set);
     }
-    return BitmapChange.plan(next, set);
+    return BitmapReplacement.plan(next, set);
   }
 
   /** Performs the last metadata updates. Must be called after all clients have finished. */
@@ -183,7 +187,8 @@ public final class ArrayStop {
   }
 
   /**
-   * Prepares the final superblock update, which the last node to leave a shared array performs. A node that joins after this update marks the array as dirty again.
+   * Prepares the final superblock update, which the last node to leave a shared array performs. A
+   * node that joins after this update marks the array as dirty again.
    */
   private MemberSet asLastLeft(MemberSet set) {
     MemberSet last = asLast(set);

@@ -4,17 +4,17 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
-import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapArea;
@@ -27,7 +27,10 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 
 /**
- * Changes the size of an array. This node's bitmap always covers at least the size that the superblocks record: the bitmap grows before the superblocks are updated, and shrinks afterwards. A crash therefore leaves either the old or the new size, with every bit that is needed. No node copies data during a resize.
+ * Changes the size of an array. This node's bitmap always covers at least the size that the
+ * superblocks record: the bitmap grows before the superblocks are updated, and shrinks afterwards.
+ * A crash therefore leaves either the old or the new size, with every bit that is needed. No node
+ * copies data during a resize.
  */
 public final class ArrayResizer {
   private static final System.Logger LOG = System.getLogger(ArrayResizer.class.getName());
@@ -36,31 +39,31 @@ public final class ArrayResizer {
       ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
   private final MemberChanges members;
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final BitmapKind kind;
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final SyncGate syncGate;
+  private final SyncThreadGate syncGate;
   private final WriteIntentBitmap bitmap;
-  private final SlotStorage storage;
-  private final Superblocks superblocks;
+  private final BitmapSlotStorage storage;
+  private final SuperblockWriter superblocks;
   private final ClusterPort cluster;
   private final ArrayChecksums checksums;
-  private final RedoReservation redo;
+  private final RedoAreaReservation redo;
 
   public ArrayResizer(
-      ArrayAccess access,
+      ArrayAccessMode access,
       BitmapKind kind,
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       MemberChanges members,
       RangeLock ranges,
-      SyncGate syncGate,
+      SyncThreadGate syncGate,
       WriteIntentBitmap bitmap,
-      SlotStorage storage,
-      Superblocks superblocks,
+      BitmapSlotStorage storage,
+      SuperblockWriter superblocks,
       ClusterPort cluster,
       ArrayChecksums checksums,
-      RedoReservation redo) {
+      RedoAreaReservation redo) {
     this.access = access;
     this.kind = kind;
     this.unit = unit;
@@ -81,11 +84,11 @@ public final class ArrayResizer {
   }
 
   /** A disk and the number of array sectors for which it has room. */
-  private record DiskCapacity(Leg leg, long sectors) {}
+  private record DiskCapacity(MirrorLeg leg, long sectors) {}
 
   private DiskCapacity smallest() throws IOException {
     DiskCapacity smallest = null;
-    for (Leg leg : members.current().notFaulty()) {
+    for (MirrorLeg leg : members.current().notFaulty()) {
       var room = new DiskCapacity(leg, leg.member().measureDataSectors());
       smallest = smallest == null || room.sectors < smallest.sectors ? room : smallest;
     }
@@ -151,7 +154,7 @@ public final class ArrayResizer {
     return next;
   }
 
-  private String capacityAdvice(Leg smallest, long largest) {
+  private String capacityAdvice(MirrorLeg smallest, long largest) {
     String disk = smallest.member().disk();
     return smallest.state() instanceof MemberState.Spare
         ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s removes it"
@@ -169,9 +172,9 @@ public final class ArrayResizer {
     if (kind == BitmapKind.NONE || next.strideBytes() == bitmap.geometry().strideBytes()) {
       return;
     }
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       Superblock own = leg.member().superblock();
-      BitmapArea area = SlotStorage.area(own, next, 1);
+      BitmapArea area = BitmapSlotStorage.area(own, next, 1);
       long limit =
           own.bblogSize() > 0 && own.superOffset() + own.bblogOffset() > area.startSector()
               ? own.superOffset() + own.bblogOffset()
@@ -185,7 +188,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Returns advice on switching to a larger bitmap chunk size. The suggested size is the smallest at which the bitmap of the resized array fits into the space that the bitmap has now.
+   * Returns advice on switching to a larger bitmap chunk size. The suggested size is the smallest
+   * at which the bitmap of the resized array fits into the space that the bitmap has now.
    */
   private String largerChunks(BitmapGeometry next) {
     long now = members.current().sizeSectors();
@@ -227,7 +231,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Restores the bitmap to the size of the array after a failed grow. If restoring fails too, the array is being stopped, and the next node that assembles the array uses the size in the superblocks.
+   * Restores the bitmap to the size of the array after a failed grow. If restoring fails too, the
+   * array is being stopped, and the next node that assembles the array uses the size in the
+   * superblocks.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -241,7 +247,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Shrinks the array while no write is in flight beyond the new end. Waiting writes can then no longer reach the removed range.
+   * Shrinks the array while no write is in flight beyond the new end. Waiting writes can then no
+   * longer reach the removed range.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {

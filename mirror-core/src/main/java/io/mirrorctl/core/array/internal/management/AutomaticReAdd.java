@@ -6,24 +6,24 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SearchTime;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.FailureJournal;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.ReAddAgreement;
-import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskHistory;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.FailedDiskMonitor;
 import io.mirrorctl.core.readd.FailureCause;
 import io.mirrorctl.core.readd.FailureRecord;
 import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.ReAddStatus.State;
-import io.mirrorctl.core.readd.ReturnWatch;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -37,9 +37,13 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The reconciliation loop that restores an array's redundancy when a failed or missing disk returns. Once a second, the loop compares the members with the {@link FailureRecord} and probes the disks whose failure was transient. The loop does no I/O while the array is complete and unchanged.
+ * The reconciliation loop that restores an array's redundancy when a failed or missing disk
+ * returns. Once a second, the loop compares the members with the {@link FailureRecord} and probes
+ * the disks whose failure was transient. The loop does no I/O while the array is complete and
+ * unchanged.
  *
- * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree ({@link ReAddAgreement}).
+ * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree
+ * ({@link ReAddAgreement}).
  *
  * <p>Threading: one pass at a time, on {@link Env#io}. Any thread may call the public methods.
  */
@@ -62,12 +66,12 @@ public final class AutomaticReAdd {
   private final MemberChanges members;
   private final ReAddCommands commands;
   private final FailureJournal journal;
-  private final FailureRecordUpkeep upkeep;
+  private final FailureRecordUpdater upkeep;
   private final ClusterPort cluster;
   private final ReAddAgreement agreement;
   private final BooleanSupplier isClosing;
   private final Env env;
-  private final Map<FailureKey, ReturnWatch> watches = new HashMap<>();
+  private final Map<FailureKey, FailedDiskMonitor> watches = new HashMap<>();
   private volatile ImmutableList<ReAddStatus> status = ImmutableList.of();
   private volatile boolean enabled;
   private long reconciledEvents = -1;
@@ -77,7 +81,7 @@ public final class AutomaticReAdd {
       String array,
       MemberChanges members,
       ReAddCommands commands,
-      FailureRecordUpkeep upkeep,
+      FailureRecordUpdater upkeep,
       ClusterPort cluster,
       BooleanSupplier isClosing,
       Env env) {
@@ -123,7 +127,7 @@ public final class AutomaticReAdd {
   public boolean hasReturned(String disk) throws IOException {
     Optional<Member> member =
         members.current().receiving().stream()
-            .map(Leg::member)
+            .map(MirrorLeg::member)
             .filter(one -> one.disk().equals(disk))
             .findFirst();
     return member.isPresent()
@@ -209,9 +213,7 @@ public final class AutomaticReAdd {
     return set.find(disk.uuid()).filter(leg -> leg.member().isUnplugged()).isPresent();
   }
 
-  /**
-   * Returns the faulty members, and the missing members that could fill a vacant role.
-   */
+  /** Returns the faulty members, and the missing members that could fill a vacant role. */
   private static List<DiskId> unusedDisks(MemberSet set, FailureRecord record) {
     Stream<DiskId> missing =
         record.disks().stream()
@@ -220,15 +222,16 @@ public final class AutomaticReAdd {
             .map(DiskHistory::disk)
             .filter(disk -> set.hasVacantRole() && !set.has(disk.uuid()));
     return Stream.concat(
-            set.legs().stream().filter(Leg::isFaulty).map(leg -> leg.member().id()), missing)
+            set.legs().stream().filter(MirrorLeg::isFaulty).map(leg -> leg.member().id()), missing)
         .toList();
   }
 
   /**
-   * Removes faulty members whose address is now used by another member. An address can be reused when a node that never had the faulty member open adds a new disk at the same address.
+   * Removes faulty members whose address is now used by another member. An address can be reused
+   * when a node that never had the faulty member open adds a new disk at the same address.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       if (leg.isFaulty()
           && set.notFaulty().stream()
               .anyMatch(other -> other.member().disk().equals(leg.member().disk()))) {
@@ -249,13 +252,11 @@ public final class AutomaticReAdd {
     status = next;
   }
 
-  /**
-   * Takes the next step towards re-adding a disk whose failure was transient.
-   */
+  /** Takes the next step towards re-adding a disk whose failure was transient. */
   private Outcome advance(DiskId disk, DiskHistory seen, DiskLocator locator) throws IOException {
-    ReturnWatch watch =
-        watches.computeIfAbsent(FailureKey.of(seen), _ -> new ReturnWatch(locator, env));
-    Optional<Leg> leg = members.current().find(disk.uuid());
+    FailedDiskMonitor watch =
+        watches.computeIfAbsent(FailureKey.of(seen), _ -> new FailedDiskMonitor(locator, env));
+    Optional<MirrorLeg> leg = members.current().find(disk.uuid());
     if (leg.isEmpty()
         || needsReopening(leg.get())
         || isIdleAndConnected(leg.get().member().device())) {
@@ -306,7 +307,7 @@ public final class AutomaticReAdd {
    * Returns whether the member must be reopened. The file descriptor of a local disk that was
    * unplugged never works again.
    */
-  private boolean needsReopening(Leg leg) {
+  private boolean needsReopening(MirrorLeg leg) {
     return !cluster.isShared() && leg.member().isUnplugged();
   }
 
@@ -324,7 +325,7 @@ public final class AutomaticReAdd {
 
   private void attempt(DiskId disk, DiskHistory history, DiskLocator locator) throws IOException {
     var guard = new ReAddAttempt(history, members, cluster, this::isAllowed);
-    Optional<Leg> leg = members.current().find(disk.uuid());
+    Optional<MirrorLeg> leg = members.current().find(disk.uuid());
     try {
       if (leg.isPresent() && !needsReopening(leg.get())) {
         commands.reAdd(leg.get().member().disk(), guard);
@@ -361,6 +362,6 @@ public final class AutomaticReAdd {
 
   private String command(String name, DiskId disk) {
     return String.join(
-        " ", "mirrorctl", name, array, disk.isIdentified() ? ShellWord.of(disk.name()) : "DISK");
+        " ", "mirrorctl", name, array, disk.isIdentified() ? ShellQuoter.of(disk.name()) : "DISK");
   }
 }

@@ -10,19 +10,19 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskCompatibility;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
-import io.mirrorctl.core.array.internal.metadata.EmptySlot;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
-import io.mirrorctl.core.array.internal.metadata.SlotStorage;
-import io.mirrorctl.core.array.internal.metadata.Superblocks;
-import io.mirrorctl.core.array.internal.ownership.ClaimGuard;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -34,12 +34,12 @@ import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
-import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -57,14 +57,14 @@ public final class DiskPreparation {
   private final UUID uuid;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
   private final MemberChanges members;
-  private final SyncGate syncGate;
+  private final SyncThreadGate syncGate;
   private final WriteIntentBitmap bitmap;
-  private final SlotStorage storage;
+  private final BitmapSlotStorage storage;
   private final MetadataAreas areas;
   private final DiskWatchdog watch;
-  private final ExpectedDisks expected;
+  private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
   private final ArrayChecksums checksums;
@@ -74,14 +74,14 @@ public final class DiskPreparation {
       UUID uuid,
       BitmapKind kind,
       SectorSize sectorSize,
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       MemberChanges members,
-      SyncGate syncGate,
+      SyncThreadGate syncGate,
       WriteIntentBitmap bitmap,
-      SlotStorage storage,
+      BitmapSlotStorage storage,
       MetadataAreas areas,
       DiskWatchdog watch,
-      ExpectedDisks expected,
+      DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
       ArrayChecksums checksums) {
@@ -109,11 +109,11 @@ public final class DiskPreparation {
    */
   public void check(BlockDevice device, boolean force) throws IOException {
     checkFree(device, force);
-    ClaimGuard.check(device, env);
+    InUseDiskGuard.check(device, env);
   }
 
   private void checkFree(BlockDevice device, boolean force) throws IOException {
-    Optional<String> foreign = ForeignData.find(device);
+    Optional<String> foreign = ExistingDataDetector.find(device);
     if (foreign.isPresent() && !force && !isAnnouncement(device)) {
       throw ArrayException.refused(
           device.name()
@@ -131,15 +131,17 @@ public final class DiskPreparation {
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock()
             instanceof SuperblockReadResult.Valid(Superblock s)
-        && Superblocks.isAnnouncement(s)
+        && SuperblockWriter.isAnnouncement(s)
         && s.setUuid().equals(uuid);
   }
 
   /**
-   * Writes the metadata that must be present before the disk joins the array. No other node may change the array in the meantime, because that node might try to add the same disk.
+   * Writes the metadata that must be present before the disk joins the array. No other node may
+   * change the array in the meantime, because that node might try to add the same disk.
+   *
    * @param force whether to accept a disk that contains data
    */
-  public IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
+  public DiskBeingAdded prepare(BlockDevice device, boolean force) throws IOException {
     MemberSet set = members.current();
     checkFree(device, force);
     Superblock like = set.superblock();
@@ -155,7 +157,7 @@ public final class DiskPreparation {
                 && !BadBlockLogLayout.isTemporary(like, bitmap.header().slots()));
     Superblock own =
         like.toBuilder()
-            .without(Feature.BAD_BLOCKS)
+            .without(SuperblockFeature.BAD_BLOCKS)
             .dataSize(room)
             .devNumber(freeNumber(set))
             .deviceUuid(env.randomUuid())
@@ -171,7 +173,7 @@ public final class DiskPreparation {
     expected.add(device, member.uuid());
     // Each node writes its own slot when the disk starts to receive writes.
     if (cluster.isShared()) {
-      return IncomingDisk.show(member, isAnnouncement(device));
+      return DiskBeingAdded.show(member, isAnnouncement(device));
     }
     writeSlots(member);
     if (own.bblogSize() > 0) {
@@ -181,7 +183,7 @@ public final class DiskPreparation {
           WriteOption.NONE);
     }
     device.flush();
-    return IncomingDisk.unannounced(member);
+    return DiskBeingAdded.unannounced(member);
   }
 
   /** Rejects a disk that is too small or whose sectors are too large. */
@@ -215,7 +217,8 @@ public final class DiskPreparation {
   }
 
   /**
-   * Rejects a disk whose sectors are so large that a client could write only part of a sector. With a partial sector write, one node could restore old data over another node's change.
+   * Rejects a disk whose sectors are so large that a client could write only part of a sector. With
+   * a partial sector write, one node could restore old data over another node's change.
    */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
@@ -237,7 +240,8 @@ public final class DiskPreparation {
   }
 
   /**
-   * Verifies that all members can be written in sectors of the given size, which the array uses once the disk has joined.
+   * Verifies that all members can be written in sectors of the given size, which the array uses
+   * once the disk has joined.
    */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
@@ -250,7 +254,7 @@ public final class DiskPreparation {
               .formatted(device.name(), sector, name));
     }
     long size = set.sizeSectors();
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       long room =
           leg.member().device().sizeBytes() / SectorRange.SECTOR_BYTES
               - leg.member().superblock().dataOffset();
@@ -330,7 +334,9 @@ public final class DiskPreparation {
   }
 
   /**
-   * Returns whether the disk can be rebuilt from the bitmap. This requires that the disk was in sync when it dropped out, and that the bitmap still has a bit for every change since then.
+   * Returns whether the disk can be rebuilt from the bitmap. This requires that the disk was in
+   * sync when it dropped out, and that the bitmap still has a bit for every change since then.
+   *
    * @param traces the traces that the disk had when it returned
    */
   public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
@@ -339,9 +345,9 @@ public final class DiskPreparation {
     boolean wasInSync =
         left.isActive()
             && left.events() > 0
-            && !left.has(Feature.REPLACEMENT)
-            && (!left.has(Feature.RECOVERY_OFFSET)
-                || left.has(Feature.RECOVERY_BITMAP)
+            && !left.has(SuperblockFeature.REPLACEMENT)
+            && (!left.has(SuperblockFeature.RECOVERY_OFFSET)
+                || left.has(SuperblockFeature.RECOVERY_BITMAP)
                 || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
     return wasInSync && areMissedWritesKnown(candidate, traces);
   }
@@ -372,8 +378,11 @@ public final class DiskPreparation {
         && own
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
-        && traces.isCoveredNow( // The returning disk may be an older snapshot of the disk that dropped out.
-            candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
+        && traces
+            .isCoveredNow( // The returning disk may be an older snapshot of the disk that dropped
+                           // out.
+                candidate,
+                CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
   /** Returns the highest event count at which any node has cleared a bit. */
@@ -383,23 +392,28 @@ public final class DiskPreparation {
   }
 
   /**
-   * Records in the disk's superblock that the disk needs a full rebuild. Call this before the disk's bitmap slots are written, because afterwards the slots no longer reveal that the disk is an older snapshot. If the re-add does not complete, only the superblock then shows that a full rebuild is needed.
+   * Records in the disk's superblock that the disk needs a full rebuild. Call this before the
+   * disk's bitmap slots are written, because afterwards the slots no longer reveal that the disk is
+   * an older snapshot. If the re-add does not complete, only the superblock then shows that a full
+   * rebuild is needed.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
-    Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
-    Superblocks.store(
-        candidate.device(), own.with(Feature.RECOVERY_OFFSET).recoveryOffset(0).build());
+    Superblock.Builder own =
+        candidate.superblock().toBuilder().without(SuperblockFeature.RECOVERY_BITMAP);
+    SuperblockWriter.store(
+        candidate.device(), own.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(0).build());
   }
 
   /**
-   * Merges the disk's bits into the bitmap, so that the rebuild also copies the writes that were in flight when the disk dropped out.
+   * Merges the disk's bits into the bitmap, so that the rebuild also copies the writes that were in
+   * flight when the disk dropped out.
    */
   private void adoptBits(CandidateDisk candidate) throws IOException {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
     try {
       for (int slot = 0; slot < headers.size(); slot++) {
         if (headers.get(slot) instanceof BitmapHeaderReadResult.Valid) {
-          SlotStorage.loadSlot(candidate, slot, bitmap, true);
+          BitmapSlotStorage.loadSlot(candidate, slot, bitmap, true);
         }
       }
       bitmap.rewriteAll();
@@ -409,7 +423,8 @@ public final class DiskPreparation {
   }
 
   /**
-   * Writes empty bitmap slots to the disk. This node's own slot is written later, before the member is activated.
+   * Writes empty bitmap slots to the disk. This node's own slot is written later, before the member
+   * is activated.
    */
   private void writeSlots(Member member) throws IOException {
     if (kind == BitmapKind.NONE) {
@@ -417,16 +432,18 @@ public final class DiskPreparation {
     }
     BitmapHeader header = bitmap.header();
     int slots = kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
-    BitmapArea area = SlotStorage.area(member.superblock(), bitmap.geometry(), slots);
+    BitmapArea area = BitmapSlotStorage.area(member.superblock(), bitmap.geometry(), slots);
     BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
-    EmptySlot.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
+    BitmapSlotInitializer.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
   }
 
   /**
-   * Verifies that the incoming disk still fits the array. Assigns a new device number if another disk has taken the incoming disk's number in the meantime.
+   * Verifies that the incoming disk still fits the array. Assigns a new device number if another
+   * disk has taken the incoming disk's number in the meantime.
+   *
    * @param set the current set of members, which no other node may change during the call
    */
-  public Member fit(IncomingDisk announced, MemberSet set) throws IOException {
+  public Member fit(DiskBeingAdded announced, MemberSet set) throws IOException {
     Member member = announced.member();
     long _ = checkRoom(member.device(), member.superblock().dataOffset());
     if (set.sizeSectors() != member.superblock().size()) {
@@ -440,7 +457,8 @@ public final class DiskPreparation {
   }
 
   /**
-   * Returns a device number that no member uses. The number of an absent member that may return is reused only if no other number is free.
+   * Returns a device number that no member uses. The number of an absent member that may return is
+   * reused only if no other number is free.
    */
   private static int freeNumber(MemberSet set) {
     Superblock any = set.superblock();

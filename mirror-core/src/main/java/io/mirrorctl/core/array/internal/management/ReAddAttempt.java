@@ -5,8 +5,8 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.readd.DiskHistory;
 import io.mirrorctl.core.readd.FailureCause;
 import io.mirrorctl.core.readd.FailureRecord;
@@ -14,7 +14,8 @@ import java.io.IOException;
 import java.util.function.Predicate;
 
 /**
- * One automatic re-add of a disk. An automatic re-add makes the same checks as the {@code re-add} command, and also refuses a disk that has changed since its failure was recorded.
+ * One automatic re-add of a disk. An automatic re-add makes the same checks as the {@code re-add}
+ * command, and also refuses a disk that has changed since its failure was recorded.
  */
 final class ReAddAttempt implements ReAddGuard {
   private final DiskHistory history;
@@ -24,7 +25,9 @@ final class ReAddAttempt implements ReAddGuard {
 
   /**
    * Creates an attempt for one disk.
-   * @param isAllowed evaluates the remaining conditions for an automatic re-add, given the disk's current entry in the failure record
+   *
+   * @param isAllowed evaluates the remaining conditions for an automatic re-add, given the disk's
+   *     current entry in the failure record
    */
   ReAddAttempt(
       DiskHistory history,
@@ -42,14 +45,16 @@ final class ReAddAttempt implements ReAddGuard {
     Superblock own = disk.superblock();
     if (!own.deviceUuid().equals(history.disk().uuid())
         || !history.failure().explains(own.events())) {
-      throw ArrayException.refused("the disk has been used or restored since its failure was recorded");
+      throw ArrayException.refused(
+          "the disk has been used or restored since its failure was recorded");
     }
-    boolean hasBitmap = members.current().superblock().has(Feature.BITMAP_OFFSET);
+    boolean hasBitmap = members.current().superblock().has(SuperblockFeature.BITMAP_OFFSET);
     // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.
-    boolean holdsCopy = own.events() > 0 && !own.has(Feature.RECOVERY_OFFSET);
+    boolean holdsCopy = own.events() > 0 && !own.has(SuperblockFeature.RECOVERY_OFFSET);
     if (hasBitmap && !coveredByBitmap && holdsCopy) {
       throw ArrayException.refused(
-          "the bitmap does not cover the writes that the disk has missed, so the disk" + " may be a backup or a snapshot");
+          "the bitmap does not cover the writes that the disk has missed, so the disk"
+              + " may be a backup or a snapshot");
     }
     confirm();
     if (history.cause() == FailureCause.NO_SPACE) {
@@ -60,7 +65,7 @@ final class ReAddAttempt implements ReAddGuard {
   private void checkSpace(CandidateDisk disk) throws IOException {
     cluster.exclusively(() -> {
       confirm();
-      TrialWrite.run(disk.device(), disk.superblock());
+      DiskSpaceProbe.run(disk.device(), disk.superblock());
     });
   }
 
@@ -75,7 +80,7 @@ final class ReAddAttempt implements ReAddGuard {
             .failures()
             .update(stored -> stored.update(history, entry -> entry.extendedTo(set.events() + 1)));
     if (record.current(history).filter(isAllowed).isEmpty()) {
-      throw ArrayException.failed("the conditions for an automatic re-add no longer held");
+      throw ArrayException.failed("the conditions for an automatic re-add are no longer met");
     }
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.management;
 
 import io.mirrorctl.core.array.SearchTime;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 
@@ -14,5 +14,5 @@ public interface ReAddCommands {
   void reAdd(BlockDevice device, SearchTime timeout, ReAddGuard guard) throws IOException;
 
   /** Removes an unused member from the set and closes it. */
-  void detach(Leg leg) throws IOException;
+  void detach(MirrorLeg leg) throws IOException;
 }

@@ -6,11 +6,20 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * The in-memory bad-block log of one member. The log lists the sectors for which the member has no valid data although it is in sync. Reads of the listed sectors go to other members.
+ * The in-memory bad-block log of one member. The log lists the sectors for which the member has no
+ * valid data although it is in sync. Reads of the listed sectors go to other members.
  *
- * <p>On an array that is not clustered, the log works as in Linux md. A member that is rebuilt logs the sectors that no other member could read, and a write to those sectors removes them from the log. A member that cannot complete a write is failed.
+ * <p>On an array that is not clustered, the log works as in Linux md. A member that is rebuilt logs
+ * the sectors that no other member could read, and a write to those sectors removes them from the
+ * log. A member that cannot complete a write is failed.
  *
- * <p>On a clustered array, the log also lists the sectors that the member cannot write; see {@link io.mirrorctl.core.format.BadBlockLogLayout} for which members have a log. The log changes only as part of a membership change, while I/O is paused on all nodes. A write to logged sectors triggers a membership change that removes them from the log before the write is acknowledged. However, as in Linux, a node that has seen a write error on the member skips the logged sectors until a repair has fixed them. A write succeeds when each of its sectors is on at least one in-sync member.
+ * <p>On a clustered array, the log also lists the sectors that the member cannot write; see {@link
+ * io.mirrorctl.core.format.BadBlockLogLayout} for which members have a log. The log changes only as
+ * part of a membership change, while I/O is paused on all nodes. A write to logged sectors triggers
+ * a membership change that removes them from the log before the write is acknowledged. However, as
+ * in Linux, a node that has seen a write error on the member skips the logged sectors until a
+ * repair has fixed them. A write succeeds when each of its sectors is on at least one in-sync
+ * member.
  *
  * <p>Units: sectors of the member device, including data_offset. Threading: any thread.
  */
@@ -27,7 +36,8 @@ public final class BadBlocks {
   private volatile BadBlockLog onDisk;
 
   /**
-   * The most recent version of the log that fitted into the space on disk. This version includes all sectors in {@link #log}.
+   * The most recent version of the log that fitted into the space on disk. This version includes
+   * all sectors in {@link #log}.
    */
   private volatile BadBlockLog fitting;
 
@@ -94,8 +104,11 @@ public final class BadBlocks {
   }
 
   /**
-   * Resets the log when a membership change starts or restarts. The new log is the one that all nodes have agreed on, minus the repaired sectors.
-   * @param own the member's superblock, which gives the log's capacity. The repaired sectors stay in the log if removing them would create too many ranges.
+   * Resets the log when a membership change starts or restarts. The new log is the one that all
+   * nodes have agreed on, minus the repaired sectors.
+   *
+   * @param own the member's superblock, which gives the log's capacity. The repaired sectors stay
+   *     in the log if removing them would create too many ranges.
    */
   public void begin(Superblock own) {
     BadBlockLog rest = agreed.without(repaired.get());
@@ -110,7 +123,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Adds sectors to the log, even outside a membership change. Returns false, and adds nothing, if the member's log has no space for them.
+   * Adds sectors to the log, even outside a membership change. Returns false, and adds nothing, if
+   * the member's log has no space for them.
    */
   public synchronized boolean addIfFits(BadBlockLog bad, Superblock own) {
     BadBlockLog after =

@@ -7,9 +7,9 @@ import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.UnrecognizedPartitionData;
@@ -135,7 +135,7 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
     return !equals(other)
         && other.superblock.setUuid().equals(superblock.setUuid())
         && other.superblock.isActive()
-        && !other.superblock.has(Feature.RECOVERY_OFFSET)
+        && !other.superblock.has(SuperblockFeature.RECOVERY_OFFSET)
         && Math.abs(other.superblock.events() - superblock.events()) <= 1;
   }
 

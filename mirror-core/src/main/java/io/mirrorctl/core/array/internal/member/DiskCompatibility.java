@@ -10,7 +10,8 @@ public final class DiskCompatibility {
   private DiskCompatibility() {}
 
   /**
-   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux would instead increase a logical block size that is too small.
+   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux would
+   * instead increase a logical block size that is too small.
    */
   public static void checkLogicalBlockSize(BlockDevice disk, int bytes) throws ArrayException {
     if (!Superblock.isLogicalBlockSize(bytes)) {
@@ -19,10 +20,10 @@ public final class DiskCompatibility {
               .formatted(bytes));
     }
     int sector = disk.blockSizes().minimum();
-    if (sector > LargestSector.MAX_BYTES) {
+    if (sector > MaxMemberSectorSize.MAX_BYTES) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, which md metadata does not support; use a disk with sectors of at most %d bytes"
-              .formatted(disk.name(), sector, LargestSector.MAX_BYTES));
+              .formatted(disk.name(), sector, MaxMemberSectorSize.MAX_BYTES));
     }
     if (bytes != 0 && bytes < sector) {
       throw ArrayException.failed(

@@ -37,7 +37,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
   /**
-   * The threshold for a request that is never treated as late, because its caller has no alternative to waiting.
+   * The threshold for a request that is never treated as late, because its caller has no
+   * alternative to waiting.
    */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
@@ -105,7 +106,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   final void execute(@Nullable Batch batch) throws IOException {
     if (Thread.currentThread().isInterrupted()) {
       release();
-      throw new InterruptedIOException("interrupted before a request to " + disk);
+      throw new InterruptedIOException("interrupted before sending a request to " + disk);
     }
     var ended = new CountDownLatch(1);
     onEnd = ended::countDown;
@@ -135,7 +136,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it could only take effect too late.
+   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it
+   * could only take effect too late.
    */
   private void callIfAwaited() throws IOException {
     if (!left) {
@@ -212,7 +214,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * The transfer that represents this request in a batch. The transfer is not started if the request has been abandoned.
+   * The transfer that represents this request in a batch. The transfer is not started if the
+   * request has been abandoned.
    */
   private final class Started extends Transfer.Forwarded {
     private static final Transfer READ = Transfer.read(_ -> {});
@@ -371,7 +374,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * A disk operation other than a read, write or flush. Such an operation has no buffer and always needs a thread.
+   * A disk operation other than a read, write or flush. Such an operation has no buffer and always
+   * needs a thread.
    */
   static final class Other extends DiskRequest {
     private final IoTask task;

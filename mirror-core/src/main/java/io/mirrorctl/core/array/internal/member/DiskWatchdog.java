@@ -16,9 +16,11 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors the disks of an array while they have requests in flight, and reports disks that do not respond in time so that they can be failed.
+ * A watchdog that monitors the disks of an array while they have requests in flight, and reports
+ * disks that do not respond in time so that they can be failed.
  *
- * <p>Time advances in timer steps, and a delayed step counts as at most two steps. If the process is stopped or the machine is suspended, the pause therefore does not count against the disks.
+ * <p>Time advances in timer steps, and a delayed step counts as at most two steps. If the process
+ * is stopped or the machine is suspended, the pause therefore does not count against the disks.
  *
  * <p>Threading: any thread.
  */
@@ -26,7 +28,8 @@ public final class DiskWatchdog {
   private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The disk timeout that applies while an urgent caller is waiting. The value is the time that a sleeping disk needs to wake up.
+   * The disk timeout that applies while an urgent caller is waiting. The value is the time that a
+   * sleeping disk needs to wake up.
    */
   public static final long SHORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -53,13 +56,12 @@ public final class DiskWatchdog {
   private volatile boolean closing;
 
   /**
-   * The number of urgent callers, which have shortened the timeout and are still waiting for the array.
+   * The number of urgent callers, which have shortened the timeout and are still waiting for the
+   * array.
    */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
-  /**
-   * The ticker time of the previous timer step. Timer steps never run concurrently.
-   */
+  /** The ticker time of the previous timer step. Timer steps never run concurrently. */
   private volatile long lastStep;
 
   /**
@@ -107,21 +109,24 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Sets the listener for unreachable disk servers. The listener is called at each timer step once requests have waited several seconds for a disconnected server, and must not block.
+   * Sets the listener for unreachable disk servers. The listener is called at each timer step once
+   * requests have waited several seconds for a disconnected server, and must not block.
    */
   public void whenUnreachable(Consumer<MemberDevice> listener) {
     whenUnreachable = listener;
   }
 
   /**
-   * Sets the function that responds to a disk server's shutdown announcement. The function must not block.
+   * Sets the function that responds to a disk server's shutdown announcement. The function must not
+   * block.
    */
   public void whenStopping(Function<MemberDevice, Vote> voter) {
     whenStopping = voter;
   }
 
   /**
-   * Returns the array's response to a disk server's shutdown announcement. An array that is being closed reports the disk as in use, because it needs the disk for its last writes.
+   * Returns the array's response to a disk server's shutdown announcement. An array that is being
+   * closed reports the disk as in use, because it needs the disk for its last writes.
    */
   Vote shutdownAnnounced(MemberDevice device) {
     return closing ? Vote.IN_USE : whenStopping.apply(device);
@@ -223,7 +228,8 @@ public final class DiskWatchdog {
     private static final int LATENCY_FACTOR = 8;
 
     /**
-     * The shortest time after which a read counts as late. Brief latency spikes do not justify a second read.
+     * The shortest time after which a read counts as late. Brief latency spikes do not justify a
+     * second read.
      */
     private static final long FLOOR_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -236,7 +242,8 @@ public final class DiskWatchdog {
     private static final long NANOS_PER_BYTE = 250;
 
     /**
-     * The estimated 99th percentile of the read latency. One slower read raises the estimate as much as 99 faster reads lower it.
+     * The estimated 99th percentile of the read latency. One slower read raises the estimate as
+     * much as 99 faster reads lower it.
      */
     private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
 

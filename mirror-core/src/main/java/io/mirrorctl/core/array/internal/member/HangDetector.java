@@ -13,19 +13,28 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Predicate;
 
 /**
- * Detects a hung disk by tracking which requests are in flight and for how long. The detector is independent of how requests are executed.
+ * Detects a hung disk by tracking which requests are in flight and for how long. The detector is
+ * independent of how requests are executed.
  *
- * <p>A disk that is slow under a burst of requests keeps completing them, whereas a hung disk does not. The detector therefore measures the time since the disk last completed a request, while callers are waiting. Reads and writes are tracked separately, because a disk may serve reads but not writes. If the disk keeps completing other requests, a single request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * <p>A disk that is slow under a burst of requests keeps completing them, whereas a hung disk does
+ * not. The detector therefore measures the time since the disk last completed a request, while
+ * callers are waiting. Reads and writes are tracked separately, because a disk may serve reads but
+ * not writes. If the disk keeps completing other requests, a single request may take up to {@link
+ * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
- * <p>Time advances only through {@link #advanceTime} and not by a clock, so no time elapses while this process is paused. Each interval starts at the first timer step after the event that it measures, so a timeout never expires early.
+ * <p>Time advances only through {@link #advanceTime} and not by a clock, so no time elapses while
+ * this process is paused. Each interval starts at the first timer step after the event that it
+ * measures, so a timeout never expires early.
  *
- * <p>Threading: any thread. The class uses no lock, because every disk request passes through it. Only one thread at a time may advance the time.
+ * <p>Threading: any thread. The class uses no lock, because every disk request passes through it.
+ * Only one thread at a time may advance the time.
  */
 final class HangDetector {
   static final int OVERTAKEN_TIMEOUT_FACTOR = 4;
 
   /**
-   * The placeholder for a timer that has not started yet and starts at the next {@link #advanceTime} call.
+   * The placeholder for a timer that has not started yet and starts at the next {@link
+   * #advanceTime} call.
    */
   private static final long NOT_YET = -1;
 
@@ -134,7 +143,8 @@ final class HangDetector {
   }
 
   /**
-   * Returns the requests that have exceeded their lateness threshold and whose callers are still waiting.
+   * Returns the requests that have exceeded their lateness threshold and whose callers are still
+   * waiting.
    */
   ImmutableList<TrackedRequest> late() {
     return matching(request -> request.awaited.get() && request.nanos >= request.late);

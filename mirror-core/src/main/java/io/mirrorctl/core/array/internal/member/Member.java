@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
 import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
-import io.mirrorctl.core.array.internal.member.PartialWrite.BadSectors;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
@@ -15,8 +15,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapArea;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
@@ -35,7 +35,7 @@ import org.jspecify.annotations.Nullable;
  * Offsets are in bytes from the start of the array; on the device, the data area begins at the
  * superblock's data_offset.
  *
- * <p>Threading: any thread. The disk's role and state in the array are in its {@link Leg}.
+ * <p>Threading: any thread. The disk's role and state in the array are in its {@link MirrorLeg}.
  */
 public final class Member {
   /** The size of the pieces in which a read that is not aligned to sectors is performed. */
@@ -47,14 +47,16 @@ public final class Member {
   private final AtomicInteger correctedReads = new AtomicInteger();
 
   /**
-   * The lock that serializes this node's writes of bitmap pages, so that an older page never overwrites a newer one.
+   * The lock that serializes this node's writes of bitmap pages, so that an older page never
+   * overwrites a newer one.
    */
   private final ReentrantLock pages = new ReentrantLock();
 
   private boolean closed;
 
   /**
-   * Whether this node has seen a write error on the member. After such an error, writes skip the sectors in the bad-block log.
+   * Whether this node has seen a write error on the member. After such an error, writes skip the
+   * sectors in the bad-block log.
    */
   private volatile boolean writeErrorSeen;
 
@@ -72,7 +74,8 @@ public final class Member {
       new AtomicReference<>(FailureCause.UNKNOWN);
 
   /**
-   * The superblock that was most recently sent to the disk. The disk may contain this superblock even if the write failed.
+   * The superblock that was most recently sent to the disk. The disk may contain this superblock
+   * even if the write failed.
    */
   private volatile Superblock sent;
 
@@ -92,9 +95,7 @@ public final class Member {
     return new Member(watch.guard(candidate.device()), stayed, candidate.badBlocks());
   }
 
-  /**
-   * Returns the path or URL under which this node knows the disk.
-   */
+  /** Returns the path or URL under which this node knows the disk. */
   public String disk() {
     return device.name();
   }
@@ -128,7 +129,9 @@ public final class Member {
   }
 
   /**
-   * Returns the sector up to which an interrupted rebuild had copied the data before the member was re-added. Below this sector, only dirty chunks need copying. The offset is not written to the superblock, because Linux md would then skip those dirty chunks.
+   * Returns the sector up to which an interrupted rebuild had copied the data before the member was
+   * re-added. Below this sector, only dirty chunks need copying. The offset is not written to the
+   * superblock, because Linux md would then skip those dirty chunks.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -146,9 +149,7 @@ public final class Member {
     return superblock.devNumber();
   }
 
-  /**
-   * Runs writes of bitmap pages while no other bitmap writes to this member are in flight.
-   */
+  /** Runs writes of bitmap pages while no other bitmap writes to this member are in flight. */
   public void exclusively(IoTask writes) throws IOException {
     pages.lock();
     try {
@@ -236,9 +237,7 @@ public final class Member {
     return readErrors;
   }
 
-  /**
-   * Counts a repaired read error. The count is stored with the next superblock write.
-   */
+  /** Counts a repaired read error. The count is stored with the next superblock write. */
   public void readCorrected() {
     correctedReads.incrementAndGet();
   }
@@ -282,11 +281,12 @@ public final class Member {
   }
 
   /**
-   * Reads a range that is not aligned to sectors. A request is unaligned if the caller aligned it before a member with larger sectors was added.
+   * Reads a range that is not aligned to sectors. A request is unaligned if the caller aligned it
+   * before a member with larger sectors was added.
    */
   private void readUnaligned(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
-    AlignedPieces.forEach(
+    AlignedRangeSplitter.forEach(
         start,
         start + into.remaining(),
         UNALIGNED_READ_BYTES,
@@ -373,10 +373,11 @@ public final class Member {
   }
 
   /** Applies a modification to a range. Bad blocks are skipped only if the member logs them. */
-  private void change(long offset, long length, PartialWrite.Change change) throws IOException {
+  private void change(long offset, long length, BadBlockAwareWrite.Change change)
+      throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     if (logsBadBlocks()) {
-      PartialWrite.run(this, range, change, device.env().ticker());
+      BadBlockAwareWrite.run(this, range, change, device.env().ticker());
     } else {
       change.on(range);
       badBlocks.written(onDevice(offset, length));
@@ -388,14 +389,16 @@ public final class Member {
   }
 
   /**
-   * Returns the sectors in the given ranges that are logged as bad but that a write still attempts. These sectors hold valid data if such a write has just succeeded.
+   * Returns the sectors in the given ranges that are logged as bad but that a write still attempts.
+   * These sectors hold valid data if such a write has just succeeded.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
   }
 
   /**
-   * Returns whether the given array sectors can be removed from the bad-block log. The log must contain at least one of them, and must have space for the remaining ranges.
+   * Returns whether the given array sectors can be removed from the bad-block log. The log must
+   * contain at least one of them, and must have space for the remaining ranges.
    */
   public boolean canUnlog(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(onDevice(good));
@@ -404,14 +407,16 @@ public final class Member {
   }
 
   /**
-   * Returns the subset of the given sectors for which this member of a clustered array has no valid data.
+   * Returns the subset of the given sectors for which this member of a clustered array has no valid
+   * data.
    */
   public BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
   }
 
   /**
-   * Returns the subset of the given array sectors that the on-disk log lists as bad, rounded to the pieces into which reads are split.
+   * Returns the subset of the given array sectors that the on-disk log lists as bad, rounded to the
+   * pieces into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -447,7 +452,8 @@ public final class Member {
   }
 
   /**
-   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must be true for these sectors.
+   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must
+   * be true for these sectors.
    */
   public void log(BadBlockLog bad) {
     superblock = withLog().orElseThrow();
@@ -458,15 +464,20 @@ public final class Member {
   public void dropUnusedLog(int slots) {
     if (badBlocks.isEmpty() && BadBlockLogLayout.isTemporary(superblock, slots)) {
       superblock =
-          superblock.toBuilder().without(Feature.BAD_BLOCKS).bblogSize(0).bblogOffset(0).build();
+          superblock.toBuilder()
+              .without(SuperblockFeature.BAD_BLOCKS)
+              .bblogSize(0)
+              .bblogOffset(0)
+              .build();
     }
   }
 
   /**
-   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the sectors whose data is missing from the member, and a write to a listed sector repairs it.
+   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the
+   * sectors whose data is missing from the member, and a write to a listed sector repairs it.
    */
   public boolean logsMissingData() {
-    return superblock.bblogSize() > 0 && !superblock.has(Feature.CLUSTERED);
+    return superblock.bblogSize() > 0 && !superblock.has(SuperblockFeature.CLUSTERED);
   }
 
   /**
@@ -479,9 +490,7 @@ public final class Member {
         && !badBlocks.toStore(superblock).equals(badBlocks.onDisk());
   }
 
-  /**
-   * Returns the subset of the given array sectors that is in the bad-block log.
-   */
+  /** Returns the subset of the given array sectors that is in the bad-block log. */
   public BadBlockLog loggedAmong(BadBlockLog sectors) {
     return badBlocks.log().and(onDevice(sectors)).moved(-superblock.dataOffset());
   }
@@ -545,7 +554,8 @@ public final class Member {
   }
 
   /**
-   * Signals that a member could not be flushed. After any failed flush, writes that the member completed earlier may never become durable, and the next flush may not report their loss.
+   * Signals that a member could not be flushed. After any failed flush, writes that the member
+   * completed earlier may never become durable, and the next flush may not report their loss.
    */
   public static final class FailedFlush extends DeviceException {
     private static final long serialVersionUID = 1L;

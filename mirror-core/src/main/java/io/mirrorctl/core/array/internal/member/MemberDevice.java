@@ -12,7 +12,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskWrapper;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
-import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.block.WriteOption;
@@ -34,14 +34,18 @@ import java.util.function.IntSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers immediately receive an error, and their requests are abandoned as well. Abandoned writes may still reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated} until those writes have completed.
+ * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each
+ * call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers
+ * immediately receive an error, and their requests are abandoned as well. Abandoned writes may
+ * still reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated}
+ * until those writes have completed.
  *
- * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk responds. An abandoned disk receives no new requests, so it blocks at most as many threads as it had requests in flight.
+ * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
+ * responds. An abandoned disk receives no new requests, so it blocks at most as many threads as it
+ * had requests in flight.
  */
 public final class MemberDevice extends DiskWrapper {
-  /**
-   * The failure cause that is reported for a disk whose server is shutting down.
-   */
+  /** The failure cause that is reported for a disk whose server is shutting down. */
   public static final String SERVER_STOPPING = "its disk server announced a shutdown";
 
   private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
@@ -121,7 +125,7 @@ public final class MemberDevice extends DiskWrapper {
   private void noMemory(int bytes, OutOfMemoryError e) {
     LOG.log(
         Level.WARNING,
-        "{0}: no memory for a copy of a request''s {1} bytes: {2}",
+        "{0}: not enough memory to copy a request of {1} bytes: {2}",
         name(),
         bytes,
         e);
@@ -138,7 +142,8 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Performs a {@linkplain #reading read request} and waits for it. If the read is abandoned because it is too slow, the buffer is left unchanged.
+   * Performs a {@linkplain #reading read request} and waits for it. If the read is abandoned
+   * because it is too slow, the buffer is left unchanged.
    */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     if (into.hasRemaining()) {
@@ -253,7 +258,8 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Runs the request on an I/O thread, or on the waiting caller's thread if no I/O thread is available. The fallback is needed because all I/O threads may be blocked on other requests.
+   * Runs the request on an I/O thread, or on the waiting caller's thread if no I/O thread is
+   * available. The fallback is needed because all I/O threads may be blocked on other requests.
    */
   private void runSoon(DiskRequest request, @Nullable Batch batch) {
     try {
@@ -316,9 +322,7 @@ public final class MemberDevice extends DiskWrapper {
 
   // ---- Methods used by the array
 
-  /**
-   * Starts forwarding the shutdown announcements of the disk's server to the array.
-   */
+  /** Starts forwarding the shutdown announcements of the disk's server to the array. */
   public void followShutdowns() {
     onShutdown(
         new ShutdownListener() {
@@ -384,9 +388,7 @@ public final class MemberDevice extends DiskWrapper {
     leaveBehind();
   }
 
-  /**
-   * Excludes the requests sent to this disk when this node waits for its I/O to drain.
-   */
+  /** Excludes the requests sent to this disk when this node waits for its I/O to drain. */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();
@@ -502,7 +504,8 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Returns whether an overdue read is still in flight. Until that read completes, new reads should go to other members.
+   * Returns whether an overdue read is still in flight. Until that read completes, new reads should
+   * go to other members.
    */
   public boolean isLagging() {
     return lagging;
@@ -548,7 +551,8 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers are paused while all requests are still waiting for the lease and none has been submitted.
+   * Advances the timers of the requests in flight. The timers are paused while all requests are
+   * still waiting for the lease and none has been submitted.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
@@ -583,11 +587,12 @@ public final class MemberDevice extends DiskWrapper {
    * server is lost.
    */
   public boolean isUnreachableFor(long nanos) {
-    return detector.isSilentFor(nanos) && sessions().flatMap(RemoteSessions::lost).isPresent();
+    return detector.isSilentFor(nanos) && sessions().flatMap(LostSessionRecovery::lost).isPresent();
   }
 
   /**
-   * Returns whether this node holds its lease. The result is false while the node is out of contact with ZooKeeper.
+   * Returns whether this node holds its lease. The result is false while the node is out of contact
+   * with ZooKeeper.
    */
   public boolean hasLease() {
     return !(device instanceof LeasedDevice leased) || leased.hasLease();

@@ -6,7 +6,10 @@ import java.util.Optional;
 /**
  * The logical sector size that an array presents to its clients.
  *
- * <p>Partition tables and file systems depend on this size, so it is recorded once and changes only at the operator's request. The logical size can differ from the {@link LargestSector} of the current members.
+ * <p>Partition tables and file systems depend on this size, so it is recorded once and changes only
+ * at the operator's request. The logical size can differ from the {@link MaxMemberSectorSize} of
+ * the current members.
+ *
  * @param bytes 512, 1024, 2048 or 4096
  * @param source how the superblocks record the size
  */
@@ -22,13 +25,15 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The size is stored in the extension, but was inferred from ambiguous evidence about the array's earlier use.
+     * The size is stored in the extension, but was inferred from ambiguous evidence about the
+     * array's earlier use.
      */
     UNCERTAIN
   }
 
   /**
-   * Returns the sector size in md's {@code logical_block_size} field, or the given default if that field is 0.
+   * Returns the sector size in md's {@code logical_block_size} field, or the given default if that
+   * field is 0.
    */
   public static SectorSize of(int logicalBlockSize, int defaultBytes) {
     return logicalBlockSize != 0
@@ -42,7 +47,9 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns the superblock extension that records this size. The extension does not repeat the value of md's field, because that copy would become stale if an earlier release cleared the field.
+   * Returns the superblock extension that records this size. The extension does not repeat the
+   * value of md's field, because that copy would become stale if an earlier release cleared the
+   * field.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(
@@ -50,7 +57,8 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member's sectors are larger than the recorded size, and clients see or may once have seen the larger size.
+   * Returns a warning if a member's sectors are larger than the recorded size, and clients see or
+   * may once have seen the larger size.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

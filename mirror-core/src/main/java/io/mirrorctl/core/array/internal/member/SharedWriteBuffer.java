@@ -29,7 +29,9 @@ public final class SharedWriteBuffer {
 
   /**
    * Wraps a caller's buffer.
-   * @param callers the data, from its position to its limit; the caller must not modify the data until the last request for it has been sent
+   *
+   * @param callers the data, from its position to its limit; the caller must not modify the data
+   *     until the last request for it has been sent
    */
   SharedWriteBuffer(ByteBuffer callers, AlignedBuffers buffers) {
     this.callers = callers;
@@ -37,7 +39,8 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Returns the data, which is valid only until the write completes. The result is the pinned copy if there is one, and otherwise the caller's buffer.
+   * Returns the data, which is valid only until the write completes. The result is the pinned copy
+   * if there is one, and otherwise the caller's buffer.
    */
   public synchronized ByteBuffer source() {
     return (pinned ? copy : callers).duplicate();
@@ -52,9 +55,7 @@ public final class SharedWriteBuffer {
     pinned = true;
   }
 
-  /**
-   * Releases the copy made by {@link #pin}, if there is one.
-   */
+  /** Releases the copy made by {@link #pin}, if there is one. */
   public synchronized void unpin() {
     if (pinned) {
       pinned = false;
@@ -84,7 +85,8 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Releases one request's reference, after the disk has finished reading the copy for that request.
+   * Releases one request's reference, after the disk has finished reading the copy for that
+   * request.
    */
   synchronized void release() {
     checkState(requests > 0, "the write buffer was released more often than it was acquired");

@@ -1,8 +1,8 @@
 package io.mirrorctl.core.array.internal.membership;
 
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.readd.DiskFailure;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.FailureRecord;
@@ -18,16 +18,16 @@ import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A journal that writes the disk failures observed by this node to the array's {@link FailureStore}. Reports are queued until they are stored, so an unavailable store never prevents a member from being failed.
+ * A journal that writes the disk failures observed by this node to the array's {@link
+ * FailureStore}. Reports are queued until they are stored, so an unavailable store never prevents a
+ * member from being failed.
  *
  * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
  */
 public final class FailureJournal {
   private static final System.Logger LOG = System.getLogger(FailureJournal.class.getName());
 
-  /**
-   * The maximum number of queued reports while the array has no store.
-   */
+  /** The maximum number of queued reports while the array has no store. */
   private static final int MAX_PENDING = 256;
 
   private record Report(DiskId disk, DiskFailure failure, Instant time) {}
@@ -57,16 +57,18 @@ public final class FailureJournal {
 
   /** Queues a report for each member that a membership change fails. */
   public void reportFailures(MemberSet before, MemberSet after) {
-    for (Leg leg : before.notFaulty()) {
+    for (MirrorLeg leg : before.notFaulty()) {
       Member member = leg.member();
-      if (after.find(member).filter(Leg::isFaulty).isPresent()) {
+      if (after.find(member).filter(MirrorLeg::isFaulty).isPresent()) {
         reportFailure(member, before.events(), after.events());
       }
     }
   }
 
   /**
-   * Queues a report for a member that is failed between the given event counts. The member's own event count can be far lower, because a takeover advances the count without writing to a member that is about to be failed.
+   * Queues a report for a member that is failed between the given event counts. The member's own
+   * event count can be far lower, because a takeover advances the count without writing to a member
+   * that is about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());
@@ -91,7 +93,8 @@ public final class FailureJournal {
   }
 
   /**
-   * Stores the queued reports together with a change to the record. Returns an empty record if there is no store.
+   * Stores the queued reports together with a change to the record. Returns an empty record if
+   * there is no store.
    */
   @CanIgnoreReturnValue
   public FailureRecord update(UnaryOperator<FailureRecord> change) throws IOException {

@@ -13,11 +13,15 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A barrier that suspends member I/O, so that the set of members can change while no I/O is in flight (docs/protocols/array.md, A change of members). Each request takes a permit, called a pass, before it accesses the members.
+ * A barrier that suspends member I/O, so that the set of members can change while no I/O is in
+ * flight (docs/protocols/array.md, A change of members). Each request takes a permit, called a
+ * pass, before it accesses the members.
  *
- * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A request must return its pass before waiting for anything other than the members that it accesses.
+ * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A request must return its
+ * pass before waiting for anything other than the members that it accesses.
  *
- * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each for its own reason. I/O resumes when all of those callers have called {@link #resume}.
+ * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each
+ * for its own reason. I/O resumes when all of those callers have called {@link #resume}.
  */
 public final class IoGate {
   private final Ticker ticker;
@@ -27,28 +31,20 @@ public final class IoGate {
   private int passes;
   private int holds;
 
-  /**
-   * The time at which the current suspension of I/O began.
-   */
+  /** The time at which the current suspension of I/O began. */
   private long heldSince;
 
-  /**
-   * The number of threads that are waiting for I/O to resume.
-   */
+  /** The number of threads that are waiting for I/O to resume. */
   private int waiting;
 
-  /**
-   * The reason why I/O is permanently refused, or null while the gate is not closed.
-   */
+  /** The reason why I/O is permanently refused, or null while the gate is not closed. */
   private volatile String closed;
 
   public IoGate(Ticker ticker) {
     this.ticker = ticker;
   }
 
-  /**
-   * Admits a request to member I/O, and waits first if I/O is suspended.
-   */
+  /** Admits a request to member I/O, and waits first if I/O is suspended. */
   public void enter() throws IOException {
     lock.lock();
     try {
@@ -59,14 +55,15 @@ public final class IoGate {
       passes++;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while I/O is held");
+      throw new InterruptedIOException("interrupted while waiting for paused I/O to resume");
     } finally {
       lock.unlock();
     }
   }
 
   /**
-   * Admits a request to member I/O if that is possible without waiting, and returns whether the request was admitted.
+   * Admits a request to member I/O if that is possible without waiting, and returns whether the
+   * request was admitted.
    */
   public boolean tryEnter() {
     lock.lock();
@@ -81,9 +78,7 @@ public final class IoGate {
     }
   }
 
-  /**
-   * Waits until I/O is no longer suspended. The caller must hold the lock.
-   */
+  /** Waits until I/O is no longer suspended. The caller must hold the lock. */
   private void awaitOpen() throws InterruptedException {
     waiting++;
     try {
@@ -120,9 +115,7 @@ public final class IoGate {
     }
   }
 
-  /**
-   * Suspends member I/O, and returns when all requests in flight have completed.
-   */
+  /** Suspends member I/O, and returns when all requests in flight have completed. */
   public void hold() {
     lock.lock();
     try {
@@ -136,7 +129,8 @@ public final class IoGate {
   }
 
   /**
-   * Returns whether I/O is suspended, including while a suspension is still waiting for requests to complete.
+   * Returns whether I/O is suspended, including while a suspension is still waiting for requests to
+   * complete.
    */
   boolean isHeld() {
     lock.lock();
@@ -147,9 +141,7 @@ public final class IoGate {
     }
   }
 
-  /**
-   * Waits until all admitted requests have completed. The gate must be suspended or closed.
-   */
+  /** Waits until all admitted requests have completed. The gate must be suspended or closed. */
   public void awaitDrained() {
     lock.lock();
     try {
@@ -173,7 +165,8 @@ public final class IoGate {
   }
 
   /**
-   * Returns the duration of the current I/O suspension and the number of affected requests, or empty if I/O is not suspended.
+   * Returns the duration of the current I/O suspension and the number of affected requests, or
+   * empty if I/O is not suspended.
    */
   public Optional<ArrayWait> held() {
     lock.lock();

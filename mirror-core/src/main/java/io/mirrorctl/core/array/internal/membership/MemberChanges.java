@@ -7,13 +7,13 @@ import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.RefusedByPeerException;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.PartialWrite.BadSectors;
-import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Losses;
-import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Verdict;
-import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Verdict.Doubt;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict.Doubt;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -36,13 +36,19 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2, invariants I5 and I11).
+ * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2,
+ * invariants I5 and I11).
  *
- * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates it.
+ * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
+ * it.
  *
- * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no more requests. No write is acknowledged until a change of members has recorded the failure in the superblocks. {@link LossRecorder} requests that change. The last in-sync member is never condemned. {@link UnresponsiveDisks} decides about disks that are merely unresponsive.
+ * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no
+ * more requests. No write is acknowledged until a change of members has recorded the failure in the
+ * superblocks. {@link MemberFailureRecorder} requests that change. The last in-sync member is never
+ * condemned. {@link UnresponsiveDiskPolicy} decides about disks that are merely unresponsive.
  *
- * <p>Threading: safe to call from any thread. A caller that has entered the {@link IoGate} must not call a method that waits.
+ * <p>Threading: safe to call from any thread. A caller that has entered the {@link IoGate} must not
+ * call a method that waits.
  */
 public final class MemberChanges {
   /**
@@ -51,7 +57,8 @@ public final class MemberChanges {
   record Proposal(MemberSet set, Losses losses) {}
 
   /**
-   * A change to the member set. The step receives a set in which the pending member failures are already applied.
+   * A change to the member set. The step receives a set in which the pending member failures are
+   * already applied.
    */
   @FunctionalInterface
   public interface Step {
@@ -66,15 +73,16 @@ public final class MemberChanges {
   private final IoGate gate;
   private final ClusterPort cluster;
   private final MemberSetCommitter commits;
-  private final VacantRoles vacant;
-  private final LossRecorder recorder;
+  private final SpareAssigner vacant;
+  private final MemberFailureRecorder recorder;
   private final Executor changes;
   private final ReentrantLock lock = new ReentrantLock();
 
   /**
-   * The members whose failure is not recorded yet. Guarded by the lock, which also prevents the member set from changing.
+   * The members whose failure is not recorded yet. Guarded by the lock, which also prevents the
+   * member set from changing.
    */
-  private final CondemnedMembers condemned = new CondemnedMembers();
+  private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
 
   private volatile MemberSet current;
 
@@ -84,7 +92,8 @@ public final class MemberChanges {
   private final AtomicLong losses = new AtomicLong();
 
   /**
-   * Whether a write has failed to reach every member since the last change of members. Set only by requests that have entered the {@link IoGate}.
+   * Whether a write has failed to reach every member since the last change of members. Set only by
+   * requests that have entered the {@link IoGate}.
    */
   private volatile boolean missed;
 
@@ -105,9 +114,10 @@ public final class MemberChanges {
     this.cluster = cluster;
     this.commits = new MemberSetCommitter(this, gate, cluster);
     this.changes = MoreExecutors.newSequentialExecutor(env.io());
-    this.vacant = new VacantRoles(this, changes, fillsRoles, cluster.isShared());
+    this.vacant = new SpareAssigner(this, changes, fillsRoles, cluster.isShared());
     this.recorder =
-        new LossRecorder(lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
+        new MemberFailureRecorder(
+            lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
   }
 
   public ReAddAgreement agreement() {
@@ -122,15 +132,14 @@ public final class MemberChanges {
     return current;
   }
 
-  /**
-   * Returns whether a member has failed and not all nodes have applied that failure yet.
-   */
+  /** Returns whether a member has failed and not all nodes have applied that failure yet. */
   public boolean isUnsettled() {
     return recorder.isUnsettled();
   }
 
   /**
-   * Evaluates a query under the lock, so that no member can be failed and no member set can be proposed or activated in the meantime.
+   * Evaluates a query under the lock, so that no member can be failed and no member set can be
+   * proposed or activated in the meantime.
    */
   <T> T locked(Supplier<T> question) {
     lock.lock();
@@ -151,28 +160,30 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns whether the member has failed and receives no more requests, although its failure is not recorded yet.
+   * Returns whether the member has failed and receives no more requests, although its failure is
+   * not recorded yet.
    */
   public boolean isCondemned(Member member) {
     return isUnsettled() && locked(() -> condemned.isOut(member));
   }
 
-  /**
-   * Returns the in-sync members that have no pending failure.
-   */
-  public List<Leg> readable() {
+  /** Returns the in-sync members that have no pending failure. */
+  public List<MirrorLeg> readable() {
     return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
   }
 
   /**
-   * Returns the member with its role and state, if the member is in sync and has no pending failure.
+   * Returns the member with its role and state, if the member is in sync and has no pending
+   * failure.
    */
-  public Optional<Leg> readable(Member member) {
+  public Optional<MirrorLeg> readable(Member member) {
     return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
   }
 
   /**
-   * Stops using a member. If this method returns true, a change of members that records the failure has been requested.
+   * Stops using a member. If this method returns true, a change of members that records the failure
+   * has been requested.
+   *
    * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
    * @return false if the member is the last in-sync member, which remains in use
    */
@@ -181,18 +192,19 @@ public final class MemberChanges {
   }
 
   /**
-   * Stops using the member on which a request failed. A member that logs its bad blocks may instead stay in use, with only the failed blocks marked as bad.
+   * Stops using the member on which a request failed. A member that logs its bad blocks may instead
+   * stay in use, with only the failed blocks marked as bad.
    */
-  public boolean condemn(LegIo.Failure failure) {
+  public boolean condemn(ParallelMemberIo.Failure failure) {
     lock.lock();
     try {
       Member member = failure.leg().member();
       // The member may have started a new rebuild since it failed.
-      Leg now = current.find(member).orElse(failure.leg());
+      MirrorLeg now = current.find(member).orElse(failure.leg());
       BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
       return condemn(
           member,
-          Verdict.stateAfter(new LegIo.Failure(now, failure.cause())),
+          Verdict.stateAfter(new ParallelMemberIo.Failure(now, failure.cause())),
           bad,
           causeOf(failure));
     } finally {
@@ -205,7 +217,7 @@ public final class MemberChanges {
    * reports the same error as a bad sector, and a truncated file is reported as gone although it
    * has lost data.
    */
-  private static FailureCause causeOf(LegIo.Failure failure) {
+  private static FailureCause causeOf(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
     if (member.isUnplugged()) {
       return FailureCause.UNREACHABLE;
@@ -238,7 +250,7 @@ public final class MemberChanges {
   private boolean condemn(Member member, Verdict verdict, FailureCause cause) {
     lock.lock();
     try {
-      Leg leg = current.find(member).orElse(null);
+      MirrorLeg leg = current.find(member).orElse(null);
       if (leg == null || leg.isFaulty() || condemned.isOut(member)) {
         return true;
       }
@@ -281,9 +293,7 @@ public final class MemberChanges {
     return proposed != null;
   }
 
-  /**
-   * Returns the member failures that have not been recorded yet, if there are any.
-   */
+  /** Returns the member failures that have not been recorded yet, if there are any. */
   public Optional<ArrayWait> unrecorded() {
     return locked(() ->
         condemned.isEmpty()
@@ -292,14 +302,17 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns how many times members have lost acknowledged writes or have missed writes. The count increases before the member set changes.
+   * Returns how many times members have lost acknowledged writes or have missed writes. The count
+   * increases before the member set changes.
    */
   public long losses() {
     return losses.get();
   }
 
   /**
-   * Records that a write has not reached every member to which it was sent. A member that is being rebuilt may then lack the write in a range that has already been copied. The caller must have entered the {@link IoGate}, so that no change of members can intervene.
+   * Records that a write has not reached every member to which it was sent. A member that is being
+   * rebuilt may then lack the write in a range that has already been copied. The caller must have
+   * entered the {@link IoGate}, so that no change of members can intervene.
    */
   public void missed() {
     missed = true;
@@ -313,9 +326,7 @@ public final class MemberChanges {
     return missed;
   }
 
-  /**
-   * Waits until all member failures are recorded. Throws if the failures cannot be recorded.
-   */
+  /** Waits until all member failures are recorded. Throws if the failures cannot be recorded. */
   public void awaitSettled() throws IOException {
     recorder.await();
   }
@@ -325,7 +336,8 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Until the logs are updated, a power failure would lose the repairing write.
+   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Until the
+   * logs are updated, a power failure would lose the repairing write.
    */
   public void recordRepairedSectors() throws IOException {
     if (current.hasRepairedSectors()) {
@@ -334,8 +346,11 @@ public final class MemberChanges {
   }
 
   /**
-   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no room to split one range into two is left unchanged.
-   * @param held the array sectors that each member stores durably; the caller must hold the range lock for these sectors
+   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no
+   * room to split one range into two is left unchanged.
+   *
+   * @param held the array sectors that each member stores durably; the caller must hold the range
+   *     lock for these sectors
    */
   public void unlog(Map<Member, BadBlockLog> held) throws IOException {
     Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
@@ -353,7 +368,8 @@ public final class MemberChanges {
   }
 
   /**
-   * Makes one change of members, and returns when the change is durable and active. The caller must not have entered the {@link IoGate}.
+   * Makes one change of members, and returns when the change is durable and active. The caller must
+   * not have entered the {@link IoGate}.
    */
   public MemberSet change(Step step) throws IOException {
     return change(step, () -> false);
@@ -361,14 +377,17 @@ public final class MemberChanges {
 
   /**
    * Makes one change of members, unless there is nothing to do.
-   * @param isDone returns true if the change is unnecessary; evaluated while no other node can change the member set
+   *
+   * @param isDone returns true if the change is unnecessary; evaluated while no other node can
+   *     change the member set
    */
   public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
     return inSequence(() -> transact(step, isDone));
   }
 
   /**
-   * Waits for the changes of members that are in progress on any node, and returns the resulting member set.
+   * Waits for the changes of members that are in progress on any node, and returns the resulting
+   * member set.
    */
   public MemberSet awaitChanges() throws IOException {
     return inSequence(() -> {
@@ -395,9 +414,7 @@ public final class MemberChanges {
     }
   }
 
-  /**
-   * Makes one change of members. Must be called on the thread that runs the changes.
-   */
+  /** Makes one change of members. Must be called on the thread that runs the changes. */
   MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
     MemberSet made = commits.make(step, isDone);
     vacant.requestFilling();
@@ -405,28 +422,28 @@ public final class MemberChanges {
   }
 
   /** Returns the handler for the roles that no member fills. */
-  public VacantRoles vacant() {
+  public SpareAssigner vacant() {
     return vacant;
   }
 
-  /**
-   * Returns the component that writes the member set and adopts the changes of other nodes.
-   */
+  /** Returns the component that writes the member set and adopts the changes of other nodes. */
   public MemberSetCommitter commits() {
     return commits;
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. A write that a removed member lacks must not be acknowledged earlier, because other nodes could still have continued with that member.
+   * Resumes I/O after a change of members has completed on all nodes. A write that a removed member
+   * lacks must not be acknowledged earlier, because other nodes could still have continued with
+   * that member.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
-    for (Leg leg : current.inSync()) {
+    for (MirrorLeg leg : current.inSync()) {
       leg.member().superblock(leg.member().superblock().settled());
     }
     update(() -> {
       current.notFaulty().stream()
-          .map(Leg::member)
+          .map(MirrorLeg::member)
           .filter(member -> !condemned.contains(member))
           .forEach(Member::clearFailureCause);
       recorder.changeEnded(!condemned.isEmpty());
@@ -435,12 +452,13 @@ public final class MemberChanges {
   }
 
   /**
-   * Proposes the next member set. Until the proposal is dropped, the last in-sync member of the proposed set cannot be failed.
+   * Proposes the next member set. Until the proposal is dropped, the last in-sync member of the
+   * proposed set cannot be failed.
    */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
     try {
-      condemned.judge(current);
+      condemned.evaluate(current);
       Losses recorded = condemned.losses();
       losses.addAndGet(recorded.incomplete().size() + (missed ? 1 : 0));
       missed = false;
@@ -459,12 +477,14 @@ public final class MemberChanges {
    * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
    *     the set is not activated
    */
-  List<LegIo.Failure> use(MemberSet next) {
+  List<ParallelMemberIo.Failure> use(MemberSet next) {
     lock.lock();
     try {
       if (next.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
         var silent = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
-        return next.inSync().stream().map(leg -> new LegIo.Failure(leg, silent)).toList();
+        return next.inSync().stream()
+            .map(leg -> new ParallelMemberIo.Failure(leg, silent))
+            .toList();
       }
       current = next;
       return List.of();
@@ -473,25 +493,22 @@ public final class MemberChanges {
     }
   }
 
-  /**
-   * Clears the proposed member set after it has been activated or abandoned.
-   */
+  /** Clears the proposed member set after it has been activated or abandoned. */
   void dropProposal() {
     update(() -> proposed = null);
   }
 
-  /**
-   * Removes the member failures that the superblocks now record.
-   */
+  /** Removes the member failures that the superblocks now record. */
   void recorded(Losses recorded) {
     update(() -> condemned.remove(recorded));
   }
 
   /**
-   * Adopts a member set from another node, and returns the members of that set that have a pending failure on this node.
+   * Adopts a member set from another node, and returns the members of that set that have a pending
+   * failure on this node.
    */
-  List<Leg> follow(MemberSet next) {
-    List<Leg> spared;
+  List<MirrorLeg> follow(MemberSet next) {
+    List<MirrorLeg> spared;
     lock.lock();
     try {
       spared = next.receiving().stream().filter(leg -> isCondemned(leg.member())).toList();
@@ -505,15 +522,14 @@ public final class MemberChanges {
     return spared;
   }
 
-  /**
-   * Returns the numbers of the members that have a pending failure and will not stay in sync.
-   */
+  /** Returns the numbers of the members that have a pending failure and will not stay in sync. */
   Set<Integer> condemnedNumbers() {
     return numbers(verdict -> !verdict.stays());
   }
 
   /**
-   * Returns the numbers of the members that have a confirmed pending failure and will not stay in sync. Members that may be healthy on other nodes are excluded.
+   * Returns the numbers of the members that have a confirmed pending failure and will not stay in
+   * sync. Members that may be healthy on other nodes are excluded.
    */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
@@ -545,9 +561,7 @@ public final class MemberChanges {
     });
   }
 
-  /**
-   * Returns the member failures that the next change of members has to record.
-   */
+  /** Returns the member failures that the next change of members has to record. */
   Losses unrecordedLosses() {
     return locked(condemned::losses);
   }
@@ -578,7 +592,8 @@ public final class MemberChanges {
   }
 
   /**
-   * Requests a change of members on this node for any failures that another node's change has left unrecorded.
+   * Requests a change of members on this node for any failures that another node's change has left
+   * unrecorded.
    */
   public void settleLeftOver() {
     update(recorder::request);
@@ -586,9 +601,10 @@ public final class MemberChanges {
   }
 
   /**
-   * Stops using a member like {@link #condemn}. If the member already had a pending failure that would have kept it in the array, it becomes faulty instead.
+   * Stops using a member like {@link #condemn}. If the member already had a pending failure that
+   * would have kept it in the array, it becomes faulty instead.
    */
-  boolean condemnAgain(LegIo.Failure failure) {
+  boolean condemnAgain(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
     lock.lock();
     try {

@@ -6,8 +6,8 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BadBlockLog;
@@ -29,23 +29,23 @@ import org.jspecify.annotations.Nullable;
 public final class MemberSet {
   public static final int MAX_MEMBERS = 8;
 
-  private final ImmutableList<Leg> legs;
+  private final ImmutableList<MirrorLeg> legs;
   private final int raidDisks;
   private final long sizeSectors;
   private final long events;
-  private final ImmutableList<Leg> receiving;
-  private final ImmutableList<Leg> inSync;
+  private final ImmutableList<MirrorLeg> receiving;
+  private final ImmutableList<MirrorLeg> inSync;
   private final boolean complete;
 
-  public MemberSet(ImmutableList<Leg> legs, int raidDisks, long sizeSectors, long events) {
+  public MemberSet(ImmutableList<MirrorLeg> legs, int raidDisks, long sizeSectors, long events) {
     this.legs = legs;
     this.raidDisks = raidDisks;
     this.sizeSectors = sizeSectors;
     this.events = events;
-    this.receiving = filter(Leg::receives);
-    this.inSync = filter(Leg::isInSync);
+    this.receiving = filter(MirrorLeg::receives);
+    this.inSync = filter(MirrorLeg::isInSync);
     this.complete =
-        legs.stream().noneMatch(Leg::isRecovering)
+        legs.stream().noneMatch(MirrorLeg::isRecovering)
             && IntStream.range(0, raidDisks).allMatch(role -> inRole(role).isPresent());
     for (int role = 0; role < raidDisks; role++) {
       int wanted = role;
@@ -57,11 +57,11 @@ public final class MemberSet {
     }
   }
 
-  private ImmutableList<Leg> filter(Predicate<Leg> wanted) {
+  private ImmutableList<MirrorLeg> filter(Predicate<MirrorLeg> wanted) {
     return legs.stream().filter(wanted).collect(toImmutableList());
   }
 
-  public ImmutableList<Leg> legs() {
+  public ImmutableList<MirrorLeg> legs() {
     return legs;
   }
 
@@ -79,15 +79,16 @@ public final class MemberSet {
   }
 
   /** Returns the members that receive every write. */
-  public ImmutableList<Leg> receiving() {
+  public ImmutableList<MirrorLeg> receiving() {
     return receiving;
   }
 
   /**
-   * Returns whether the given members, which have completed a write, include all members that receive writes.
+   * Returns whether the given members, which have completed a write, include all members that
+   * receive writes.
    */
   public boolean isOnAll(Set<Member> done) {
-    for (Leg leg : receiving) {
+    for (MirrorLeg leg : receiving) {
       if (!done.contains(leg.member())) {
         return false;
       }
@@ -97,7 +98,7 @@ public final class MemberSet {
 
   /** Returns whether a bad-block log on disk still lists sectors that a write has repaired. */
   public boolean hasRepairedSectors() {
-    for (Leg leg : inSync) {
+    for (MirrorLeg leg : inSync) {
       if (leg.member().hasRepairedBadBlocks()) {
         return true;
       }
@@ -106,11 +107,12 @@ public final class MemberSet {
   }
 
   /**
-   * Returns the members that receive writes in this set but did not receive them in the given earlier set.
+   * Returns the members that receive writes in this set but did not receive them in the given
+   * earlier set.
    */
-  public List<Leg> newlyReceiving(MemberSet before) {
+  public List<MirrorLeg> newlyReceiving(MemberSet before) {
     return receiving.stream()
-        .filter(leg -> before.find(leg.member()).filter(Leg::receives).isEmpty())
+        .filter(leg -> before.find(leg.member()).filter(MirrorLeg::receives).isEmpty())
         .toList();
   }
 
@@ -119,25 +121,25 @@ public final class MemberSet {
    * writes.
    */
   List<Member> incoming(MemberSet before) {
-    List<Leg> first = newlyReceiving(before);
+    List<MirrorLeg> first = newlyReceiving(before);
     return legs.stream()
         .filter(leg -> !before.has(leg.member().uuid()) || first.contains(leg))
-        .map(Leg::member)
+        .map(MirrorLeg::member)
         .toList();
   }
 
   /** Returns the members that may be read. */
-  public ImmutableList<Leg> inSync() {
+  public ImmutableList<MirrorLeg> inSync() {
     return inSync;
   }
 
   /** Returns the members that are being rebuilt. */
-  public ImmutableList<Leg> recovering() {
-    return filter(Leg::isRecovering);
+  public ImmutableList<MirrorLeg> recovering() {
+    return filter(MirrorLeg::isRecovering);
   }
 
   /** Returns the members that receive every write, and the spares. */
-  public ImmutableList<Leg> notFaulty() {
+  public ImmutableList<MirrorLeg> notFaulty() {
     return filter(leg -> !leg.isFaulty());
   }
 
@@ -156,57 +158,59 @@ public final class MemberSet {
 
   /** Returns whether some role has neither an in-sync member nor a member that is being rebuilt. */
   public boolean hasVacantRole() {
-    return receiving.stream().map(Leg::role).distinct().count() < raidDisks;
+    return receiving.stream().map(MirrorLeg::role).distinct().count() < raidDisks;
   }
 
   public boolean isDegraded() {
     return IntStream.range(0, raidDisks).anyMatch(role -> inRole(role).isEmpty());
   }
 
-  Optional<Leg> inRole(int role) {
+  Optional<MirrorLeg> inRole(int role) {
     return inSync.stream().filter(leg -> leg.role() == role).findFirst();
   }
 
   /**
    * Returns the subset of the given sectors for which no in-sync member has valid data.
+   *
    * @param but a member to ignore, or null
    */
   public BadBlockLog lost(BadBlockLog sectors, Member but) {
     BadBlockLog lost = sectors;
-    for (Leg leg : inSync) {
+    for (MirrorLeg leg : inSync) {
       lost = leg.member() == but ? lost : leg.member().badAmong(lost);
     }
     return lost;
   }
 
   /** Returns whether the given in-sync member has valid data that no other member has. */
-  public boolean isOnlyHolder(Leg leg) {
+  public boolean isOnlyHolder(MirrorLeg leg) {
     BadBlockLog elsewhere = lost(BadBlockLog.of(new SectorRange(0, sizeSectors)), leg.member());
     return leg.isInSync() && !elsewhere.without(leg.member().badAmong(elsewhere)).isEmpty();
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks. Each member then has valid data for either all of a part or none of it, so each part can be read from one member.
+   * Splits the sectors at the boundaries of bad blocks. Each member then has valid data for either
+   * all of a part or none of it, so each part can be read from one member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());
   }
 
-  public Optional<Leg> find(Member member) {
+  public Optional<MirrorLeg> find(Member member) {
     return first(other -> other == member);
   }
 
   /** Returns the disk with the given UUID, in any state. */
-  public Optional<Leg> find(UUID device) {
+  public Optional<MirrorLeg> find(UUID device) {
     return first(member -> member.uuid().equals(device));
   }
 
   /** Returns the first disk with the given number, in any state. */
-  public Optional<Leg> withNumber(int number) {
+  public Optional<MirrorLeg> withNumber(int number) {
     return first(member -> member.devNumber() == number);
   }
 
-  public Optional<Leg> first(Predicate<Member> wanted) {
+  public Optional<MirrorLeg> first(Predicate<Member> wanted) {
     return legs.stream().filter(leg -> wanted.test(leg.member())).findFirst();
   }
 
@@ -215,7 +219,7 @@ public final class MemberSet {
     return find(device).isPresent();
   }
 
-  public MemberSet withLegs(ImmutableList<Leg> next) {
+  public MemberSet withLegs(ImmutableList<MirrorLeg> next) {
     return new MemberSet(next, raidDisks, sizeSectors, events);
   }
 
@@ -223,7 +227,7 @@ public final class MemberSet {
    * Returns this set with one member in a different state. The member keeps its position in the
    * list.
    */
-  public MemberSet with(Member member, UnaryOperator<Leg> change) {
+  public MemberSet with(Member member, UnaryOperator<MirrorLeg> change) {
     return withLegs(
         legs.stream()
             .map(leg -> leg.member() == member ? change.apply(leg) : leg)
@@ -236,20 +240,22 @@ public final class MemberSet {
     for (int role = 0; role < raidDisks; role++) {
       int vacant = role;
       boolean taken = filled.receiving.stream().anyMatch(leg -> leg.role() == vacant);
-      Optional<Leg> spare =
+      Optional<MirrorLeg> spare =
           filled.legs.stream().filter(leg -> leg.state() instanceof MemberState.Spare).findFirst();
       if (!taken && spare.isPresent()) {
         filled =
             filled.with(
                 spare.get().member(),
-                leg -> new Leg(leg.member(), vacant, new MemberState.Recovering(0, false, false)));
+                leg ->
+                    new MirrorLeg(
+                        leg.member(), vacant, new MemberState.Recovering(0, false, false)));
       }
     }
     return filled;
   }
 
-  public MemberSet plus(Leg leg) {
-    return withLegs(ImmutableList.<Leg>builder().addAll(legs).add(leg).build());
+  public MemberSet plus(MirrorLeg leg) {
+    return withLegs(ImmutableList.<MirrorLeg>builder().addAll(legs).add(leg).build());
   }
 
   public MemberSet minus(@Nullable Member member) {
@@ -272,6 +278,8 @@ public final class MemberSet {
   public ClusterPort.InSyncMembers inSyncMembers() {
     return new ClusterPort.InSyncMembers(
         events(),
-        inSync().stream().map(Leg::member).collect(toImmutableMap(Member::uuid, Member::disk)));
+        inSync().stream()
+            .map(MirrorLeg::member)
+            .collect(toImmutableMap(Member::uuid, Member::disk)));
   }
 }

@@ -9,10 +9,10 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.IoTask;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Losses;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -23,7 +23,11 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 
 /**
- * The protocol that makes a new set of members durable on the disks and activates it (decision 2, invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is suspended. Superblocks with that event count are then made durable on every remaining member. Finally, the new set is activated and I/O resumes. If a member fails during these steps, the change starts again and also excludes that member.
+ * The protocol that makes a new set of members durable on the disks and activates it (decision 2,
+ * invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is
+ * suspended. Superblocks with that event count are then made durable on every remaining member.
+ * Finally, the new set is activated and I/O resumes. If a member fails during these steps, the
+ * change starts again and also excludes that member.
  *
  * <p>Threading: {@link MemberChanges} runs one change at a time.
  */
@@ -43,23 +47,27 @@ public final class MemberSetCommitter {
      *
      * @param incomplete the members that remain in use although they lack a write
      */
-    List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete);
+    List<ParallelMemberIo.Failure> introduce(
+        MemberSet before, MemberSet next, Set<Member> incomplete);
 
     /** Writes the superblocks, and returns the members that could not be written. */
-    List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
+    List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
     /**
-     * Makes the superblocks record which members are excluded, once all nodes have adopted the new set of members.
+     * Makes the superblocks record which members are excluded, once all nodes have adopted the new
+     * set of members.
      */
-    List<LegIo.Failure> conclude(MemberSet set);
+    List<ParallelMemberIo.Failure> conclude(MemberSet set);
 
     /**
-     * Returns whether a failed write to the last in-sync member can be retried, which is the case if the member has only lost unflushed writes.
+     * Returns whether a failed write to the last in-sync member can be retried, which is the case
+     * if the member has only lost unflushed writes.
      */
-    boolean canRetry(LegIo.Failure last);
+    boolean canRetry(ParallelMemberIo.Failure last);
 
     /**
      * Reports that the new set of members is active. I/O is still suspended.
+     *
      * @param incomplete the members that have lost acknowledged writes
      */
     void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
@@ -77,13 +85,12 @@ public final class MemberSetCommitter {
   private volatile boolean halfDone;
 
   /**
-   * The number of running urgent operations. An urgent operation accesses members while all nodes have suspended I/O and are waiting for the operation.
+   * The number of running urgent operations. An urgent operation accesses members while all nodes
+   * have suspended I/O and are waiting for the operation.
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
-  /**
-   * The number of running urgent operations that read what other nodes have written.
-   */
+  /** The number of running urgent operations that read what other nodes have written. */
   private final AtomicInteger readings = new AtomicInteger();
 
   MemberSetCommitter(MemberChanges members, IoGate gate, ClusterPort cluster) {
@@ -101,7 +108,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Applies a change to the set of members. A change that fails halfway is rolled back, so that no superblock still records it.
+   * Applies a change to the set of members. A change that fails halfway is rolled back, so that no
+   * superblock still records it.
    */
   MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
     try {
@@ -122,7 +130,9 @@ public final class MemberSetCommitter {
     Commit commit = new Commit(step, isDone);
     while (!commit.done) {
       gate.checkOpen();
-      if (!cluster.isShared()) { // A shared array skips this step, because the event counts in its bitmap headers lag by design.
+      if (!cluster
+          .isShared()) { // A shared array skips this step, because the event counts in its bitmap
+                         // headers lag by design.
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
@@ -132,7 +142,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * A series of attempts to commit one change to the set of members. Each attempt uses a higher event count.
+   * A series of attempts to commit one change to the set of members. Each attempt uses a higher
+   * event count.
    */
   private final class Commit implements ClusterPort.SetChange {
     private final MemberChanges.Step step;
@@ -193,7 +204,8 @@ public final class MemberSetCommitter {
      * so another array may have taken its disk.
      */
     private void checkSpares(MemberSet before, MemberSet next) throws IOException {
-      for (Leg leg : cluster.isShared() ? next.newlyReceiving(before) : List.<Leg>of()) {
+      for (MirrorLeg leg :
+          cluster.isShared() ? next.newlyReceiving(before) : List.<MirrorLeg>of()) {
         Member member = leg.member();
         boolean wasSpare =
             before.find(member).filter(one -> one.state() instanceof MemberState.Spare).isPresent();
@@ -208,7 +220,8 @@ public final class MemberSetCommitter {
     }
 
     /**
-     * Computes the next set of members without holding the locks, because the step may read from a disk.
+     * Computes the next set of members without holding the locks, because the step may read from a
+     * disk.
      */
     private MemberSet next() throws IOException {
       Losses lost = members.unrecordedLosses();
@@ -220,7 +233,7 @@ public final class MemberSetCommitter {
       try {
         MemberSet next = next();
         return members.current().legs().stream()
-            .map(Leg::member)
+            .map(MirrorLeg::member)
             .filter(member -> !next.has(member.uuid()))
             .map(Member::devNumber)
             .collect(toImmutableSet());
@@ -304,7 +317,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Reserves and returns an event count that no superblock has had. Later superblock updates use higher event counts.
+   * Reserves and returns an event count that no superblock has had. Later superblock updates use
+   * higher event counts.
    */
   public long nextEvents() {
     long next = newestEvents + 1;
@@ -313,7 +327,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * An operation that accesses members while I/O is suspended. All nodes wait for the operation to finish.
+   * An operation that accesses members while I/O is suspended. All nodes wait for the operation to
+   * finish.
    */
   public interface Urgent<T> {
     T run() throws IOException;
@@ -334,7 +349,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that member does not respond. The other nodes can continue without this node.
+   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that
+   * member does not respond. The other nodes can continue without this node.
    */
   public <T> T reading(Urgent<T> work) throws IOException {
     readings.incrementAndGet();
@@ -350,11 +366,15 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes the superblocks record which members are excluded. Called after all nodes have adopted the new set of members, while I/O is still suspended everywhere.
-   * @return empty on success. If a member failed meanwhile, it was excluded by another change, and all nodes must adopt the returned state before this method is called again
+   * Makes the superblocks record which members are excluded. Called after all nodes have adopted
+   * the new set of members, while I/O is still suspended everywhere.
+   *
+   * @return empty on success. If a member failed meanwhile, it was excluded by another change, and
+   *     all nodes must adopt the returned state before this method is called again
    */
   public Optional<ClusterPort.Committed> conclude() throws IOException {
-    List<LegIo.Failure> failures = urgently(() -> durability.conclude(members.current()));
+    List<ParallelMemberIo.Failure> failures =
+        urgently(() -> durability.conclude(members.current()));
     if (failures.isEmpty()) {
       return Optional.empty();
     }
@@ -375,13 +395,14 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes one attempt, and returns whether the change is durable and active. If the result is false, a member has failed and is now condemned, which means marked for exclusion.
+   * Makes one attempt, and returns whether the change is durable and active. If the result is
+   * false, a member has failed and is now condemned, which means marked for exclusion.
    */
   private boolean attempt(MemberChanges.Step step) throws IOException {
     MemberSet before = members.current();
     MemberChanges.Proposal proposal = members.propose(step, newestEvents + 1);
     MemberSet next = proposal.set();
-    List<LegIo.Failure> failures;
+    List<ParallelMemberIo.Failure> failures;
     try {
       proposal.losses().acknowledge();
       halfDone = true;
@@ -415,19 +436,23 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Adopts a change that another node has made and that the members' superblocks show. I/O must be suspended.
-   * @return the members that remain in the set although this node had marked them for exclusion and stopped sending them requests
+   * Adopts a change that another node has made and that the members' superblocks show. I/O must be
+   * suspended.
+   *
+   * @return the members that remain in the set although this node had marked them for exclusion and
+   *     stopped sending them requests
    */
-  public List<Leg> adopt(MemberSet next) {
+  public List<MirrorLeg> adopt(MemberSet next) {
     MemberSet before = members.current();
     newestEvents = next.events();
-    List<Leg> spared = members.follow(next);
+    List<MirrorLeg> spared = members.follow(next);
     durability.switched(before, next, Set.of());
     return spared.stream().filter(leg -> !members.isCondemned(leg.member())).toList();
   }
 
   /**
-   * Makes the current set of members durable again, with a higher event count. I/O must be suspended on all nodes.
+   * Makes the current set of members durable again, with a higher event count. I/O must be
+   * suspended on all nodes.
    */
   public ClusterPort.Committed rewrite() throws IOException {
     Commit commit = new Commit(set -> set, () -> false);
@@ -436,8 +461,8 @@ public final class MemberSetCommitter {
     return committed;
   }
 
-  private void condemnAll(List<LegIo.Failure> failures) throws IOException {
-    for (LegIo.Failure failure : failures) {
+  private void condemnAll(List<ParallelMemberIo.Failure> failures) throws IOException {
+    for (ParallelMemberIo.Failure failure : failures) {
       boolean isMember = members.current().find(failure.leg().member()).isPresent();
       if (!isMember || !(members.condemnAgain(failure) || durability.canRetry(failure))) {
         throw new DeviceException(

@@ -9,9 +9,12 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * The agreement of all nodes of an array to an automatic re-add, stored in the {@link FailureRecord}. A node registers in the record if it has automatic re-add enabled. The node also marks itself as ready for each disk that it has been able to reach for long enough.
+ * The agreement of all nodes of an array to an automatic re-add, stored in the {@link
+ * FailureRecord}. A node registers in the record if it has automatic re-add enabled. The node also
+ * marks itself as ready for each disk that it has been able to reach for long enough.
  *
- * <p>A node of an earlier release never registers, and thereby suspends automatic re-adds. The suspension is necessary because such a node does not record an operator's {@code fail} command.
+ * <p>A node of an earlier release never registers, and thereby suspends automatic re-adds. The
+ * suspension is necessary because such a node does not record an operator's {@code fail} command.
  */
 public final class ReAddAgreement {
   private final ClusterPort cluster;
@@ -36,9 +39,7 @@ public final class ReAddAgreement {
     }
   }
 
-  /**
-   * Returns whether all other nodes are known to have registered. Does not block.
-   */
+  /** Returns whether all other nodes are known to have registered. Does not block. */
   public boolean allEnabled() {
     return enabledNodes.containsAll(otherNodes());
   }
@@ -53,22 +54,22 @@ public final class ReAddAgreement {
     return journal.update(record -> record.update(seen, change)).current(seen).orElse(seen);
   }
 
-  /**
-   * Returns whether all other nodes are ready to re-add a disk.
-   */
+  /** Returns whether all other nodes are ready to re-add a disk. */
   public boolean allReady(DiskHistory history) {
     return history.readyNodes().containsAll(otherNodes());
   }
 
   /**
-   * Returns whether this node performs the re-add. The node with the lowest slot number performs it.
+   * Returns whether this node performs the re-add. The node with the lowest slot number performs
+   * it.
    */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());
   }
 
   /**
-   * Returns the stored set of nodes with this node added or removed. Nodes that no longer use the array are dropped.
+   * Returns the stored set of nodes with this node added or removed. Nodes that no longer use the
+   * array are dropped.
    */
   private Set<Long> withSelf(Set<Long> stored, boolean included) {
     Set<Long> nodes = new TreeSet<>(stored);

@@ -4,16 +4,16 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.io.MemberWrite;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetCommitter;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -33,28 +33,28 @@ import java.util.function.Consumer;
  * superblocks, and publishes the resulting events.
  */
 public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
-  private final ArrayAccess access;
+  private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final MemberChanges members;
-  private final SyncGate syncGate;
-  private final MemberWrites writes;
+  private final SyncThreadGate syncGate;
+  private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
-  private final SlotStorage storage;
+  private final BitmapSlotStorage storage;
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
-  private final Superblocks superblocks;
+  private final SuperblockWriter superblocks;
   private final Executor io;
   private final Consumer<MemberSet> onSwitch;
 
   public MemberSetSwitcher(
-      ArrayAccess access,
+      ArrayAccessMode access,
       BitmapKind kind,
       MemberChanges members,
-      SyncGate syncGate,
-      MemberWrites writes,
+      SyncThreadGate syncGate,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      SlotStorage storage,
-      Superblocks superblocks,
+      BitmapSlotStorage storage,
+      SuperblockWriter superblocks,
       Consumer<ArrayEvent> events,
       ClusterPort cluster,
       Env env,
@@ -84,11 +84,14 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
   }
 
   @Override
-  public List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
+  public List<ParallelMemberIo.Failure> introduce(
+      MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (access.isReadOnly()) {
       return List.of();
     }
-    if (cluster.isShared()) { // Store the causes of failures first, because the other nodes need them if this node dies during the change.
+    if (cluster
+        .isShared()) { // Store the causes of failures first, because the other nodes need them if
+                       // this node dies during the change.
       members.failures().reportFailures(before, next);
       members.failures().flush();
     }
@@ -96,7 +99,7 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
       int slots = bitmap.header().slots();
       next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
     }
-    List<LegIo.Failure> failures = writeSlots(before, next, incomplete);
+    List<ParallelMemberIo.Failure> failures = writeSlots(before, next, incomplete);
     if (failures.isEmpty()) {
       failures = changeBitmap(next);
     }
@@ -108,17 +111,17 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
   }
 
   @Override
-  public List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
+  public List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
     return access.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
   }
 
   @Override
-  public List<LegIo.Failure> conclude(MemberSet set) {
+  public List<ParallelMemberIo.Failure> conclude(MemberSet set) {
     return superblocks.conclude(set);
   }
 
   @Override
-  public boolean canRetry(LegIo.Failure last) {
+  public boolean canRetry(ParallelMemberIo.Failure last) {
     if (!last.isCacheLoss()) {
       writes.doubt(last, MemberWrite.Durable.NOTHING);
       return false;
@@ -130,21 +133,23 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
    * Writes a pending change of the bitmap kind, which happens at the array's last change before it
    * stops.
    */
-  private List<LegIo.Failure> changeBitmap(MemberSet next) {
-    Optional<BitmapChange> change = superblocks.bitmapChange();
+  private List<ParallelMemberIo.Failure> changeBitmap(MemberSet next) {
+    Optional<BitmapReplacement> change = superblocks.bitmapChange();
     if (change.isEmpty() || change.get().kind() == kind) {
       return List.of();
     }
     boolean clean = superblocks.resyncOffset() == Superblock.MAX_SECTOR;
-    return LegIo.run(next.notFaulty(), leg -> change.get().write(leg.member(), next, clean), io);
+    return ParallelMemberIo.run(
+        next.notFaulty(), leg -> change.get().write(leg.member(), next, clean), io);
   }
 
-  private List<LegIo.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
+  private List<ParallelMemberIo.Failure> writeSlots(
+      MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (kind == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
       // The nodes that occupy these slots resize the slots themselves.
       Set<Integer> others = cluster.otherSlots();
-      List<LegIo.Failure> failures =
-          LegIo.run(
+      List<ParallelMemberIo.Failure> failures =
+          ParallelMemberIo.run(
               next.receiving(),
               leg ->
                   storage.resizeVacantSlots(
@@ -158,11 +163,13 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
       return List.of(); // The slot is written when the rebuild begins.
     }
     Set<Integer> inUse = cluster.otherSlots();
-    List<Leg> first = next.newlyReceiving(before);
+    List<MirrorLeg> first = next.newlyReceiving(before);
     return next.receiving().stream()
         .filter(leg -> first.contains(leg) || incomplete.contains(leg.member()))
         .flatMap(leg ->
-            LegIo.attempt(leg, one -> introduce(one.member(), inUse, first.contains(leg))).stream())
+            ParallelMemberIo.attempt(
+                leg, one -> introduce(one.member(), inUse, first.contains(leg)))
+                .stream())
         .toList();
   }
 
@@ -180,8 +187,8 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
   @Override
   public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {
     members.failures().reportFailures(before, after);
-    for (Leg leg : after.legs()) {
-      MemberState was = before.find(leg.member()).map(Leg::state).orElse(null);
+    for (MirrorLeg leg : after.legs()) {
+      MemberState was = before.find(leg.member()).map(MirrorLeg::state).orElse(null);
       if (was == null) {
         events.accept(new ArrayEvent.MemberAdded(leg.member().disk()));
       }
@@ -195,7 +202,7 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
         events.accept(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
       }
     }
-    for (Leg leg : before.legs()) {
+    for (MirrorLeg leg : before.legs()) {
       if (!after.has(leg.member().uuid())) {
         if (cluster.isShared()) { // A node of an earlier release does not record its removals.
           members
@@ -207,13 +214,13 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
         events.accept(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }
-    superblocks.resizeListener(before, after).ifPresent(Superblocks.ResizeListener::resized);
+    superblocks.resizeListener(before, after).ifPresent(SuperblockWriter.ResizeListener::resized);
     onSwitch.accept(after);
     events.accept(new ArrayEvent.SuperblocksWritten(after.events()));
     syncGate.wake();
   }
 
-  private void changed(Leg leg) {
+  private void changed(MirrorLeg leg) {
     String disk = leg.member().disk();
     if (!leg.isRecovering()) {
       leg.member().resumeOffset(0);

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.metadata;
 
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.bitmap.BitmapPage;
@@ -13,11 +13,11 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.core.format.Trace;
+import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -25,9 +25,12 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an array expects. The check only reads, and holds no lock while reading.
+ * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an
+ * array expects. The check only reads, and holds no lock while reading.
  *
- * <p>A member in use must have the latest event count and the latest {@link Trace} of each slot, because an older state that was restored from a snapshot lacks writes. For a disk that is not in use, only the UUIDs matter, because the disk is rebuilt when it returns.
+ * <p>A member in use must have the latest event count and the latest {@link WriteTraceCounter} of
+ * each slot, because an older state that was restored from a snapshot lacks writes. For a disk that
+ * is not in use, only the UUIDs matter, because the disk is rebuilt when it returns.
  */
 public final class MemberVerifier {
   private final MemberChanges members;
@@ -58,9 +61,11 @@ public final class MemberVerifier {
 
   /**
    * A description of how a disk differs from the expected member.
+   *
    * @param contents a human-readable description
    * @param isTaken whether the disk is the member, but another process has the array in use
-   * @param isByOthers whether only writes of other nodes are missing; the disk may then still be the member, if one of those nodes has lost access to it
+   * @param isByOthers whether only writes of other nodes are missing; the disk may then still be
+   *     the member, if one of those nodes has lost access to it
    */
   record Mismatch(String contents, boolean isTaken, boolean isByOthers) {
     private static Mismatch olderState(boolean isByOthers) {
@@ -71,6 +76,7 @@ public final class MemberVerifier {
 
   /**
    * Returns how a disk differs from the expected member, or an empty result if it is the member.
+   *
    * @param closely whether the traces of other nodes are checked too, if the array is clustered
    * @throws IOException if the disk's identity cannot be determined
    */
@@ -83,7 +89,7 @@ public final class MemberVerifier {
   private Optional<Mismatch> find(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
     MemberSet set = members.current();
     UUID array = set.legs().getFirst().member().superblock().setUuid();
-    Optional<Leg> used =
+    Optional<MirrorLeg> used =
         set.legs().stream()
             .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
             .findFirst();
@@ -106,7 +112,7 @@ public final class MemberVerifier {
     Optional<Superblock> own =
         read.examinable().filter(s -> s.setUuid().equals(array) && s.deviceUuid().equals(uuid));
     if (own.isEmpty()) {
-      return Optional.of(new Mismatch(DiskProof.describe(read, set), false, false));
+      return Optional.of(new Mismatch(MemberIdentityCheck.describe(read, set), false, false));
     }
     if (used.isEmpty()) {
       return Optional.empty();
@@ -129,9 +135,11 @@ public final class MemberVerifier {
 
   private static boolean isRebuiltLess(Superblock found, Superblock known) {
     return found.events()
-            == known.events() // Compare offsets only at the same event count, because the rebuild may otherwise have restarted from the beginning.
-        && found.has(Feature.RECOVERY_OFFSET)
-        && known.has(Feature.RECOVERY_OFFSET)
+            == known
+                .events() // Compare offsets only at the same event count, because the rebuild may
+                          // otherwise have restarted from the beginning.
+        && found.has(SuperblockFeature.RECOVERY_OFFSET)
+        && known.has(SuperblockFeature.RECOVERY_OFFSET)
         && found.recoveryOffset() < known.recoveryOffset();
   }
 
@@ -142,7 +150,7 @@ public final class MemberVerifier {
         set.legs().stream()
             .map(leg -> leg.member().superblock())
             .filter(superblock -> superblock.deviceUuid().equals(uuid))
-            .filter(superblock -> superblock.has(Feature.BITMAP_OFFSET))
+            .filter(superblock -> superblock.has(SuperblockFeature.BITMAP_OFFSET))
             .findFirst();
     if (own.isEmpty() || disk.blockSizes().minimum() > BitmapPage.BYTES) {
       return false;
@@ -154,17 +162,18 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns the slot of a node whose latest trace should be on all members but is missing from this disk.
+   * Returns the slot of a node whose latest trace should be on all members but is missing from this
+   * disk.
    */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
-    if (!found.has(Feature.BITMAP_OFFSET)
-        || !Trace.hasRoom(geometry.chunks())
+    if (!found.has(SuperblockFeature.BITMAP_OFFSET)
+        || !WriteTraceCounter.hasRoom(geometry.chunks())
         || disk.blockSizes().minimum() > BitmapPage.BYTES) {
       return Optional.empty();
     }
-    Trace left = bitmap.trace();
+    WriteTraceCounter left = bitmap.trace();
     // Read the other members' traces before this disk's, because a node writes its next trace only
     // after the previous trace has reached all members.
     long[] least =
@@ -177,14 +186,21 @@ public final class MemberVerifier {
       }
     }
     return lacking.filter(_ ->
-        !members.isCondemned(member) // Ignore a member that is being excluded, because it is already known to have missed bitmap pages.
+        !members.isCondemned(
+                member) // Ignore a member that is being excluded, because it is already known to
+                        // have missed bitmap pages.
             && bitmap.geometry().equals(geometry));
   }
 
   private boolean isOlder(
-      BlockDevice disk, Superblock found, BitmapGeometry geometry, int of, long least, Trace left)
+      BlockDevice disk,
+      Superblock found,
+      BitmapGeometry geometry,
+      int of,
+      long least,
+      WriteTraceCounter left)
       throws IOException {
-    Trace its;
+    WriteTraceCounter its;
     try {
       its = readTrace(disk::read, found, geometry, of);
     } catch (DeviceException e) {
@@ -197,11 +213,12 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each slot, the trace that all members should have, or 0 for none. The traces are read from a member that responds immediately.
+   * Returns, for each slot, the trace that all members should have, or 0 for none. The traces are
+   * read from a member that responds immediately.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];
-    for (Leg leg : members.readable()) {
+    for (MirrorLeg leg : members.readable()) {
       Member member = leg.member();
       if (member != judged
           && member.device().isResponsive()
@@ -227,11 +244,11 @@ public final class MemberVerifier {
     return (offset, into) -> member.device().read(offset, into, true);
   }
 
-  private static Trace readTrace(Read read, Superblock of, BitmapGeometry geometry, int slot)
-      throws IOException {
+  private static WriteTraceCounter readTrace(
+      Read read, Superblock of, BitmapGeometry geometry, int slot) throws IOException {
     long last =
-        SlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
-    return Trace.ofPage(readPage(read, last));
+        BitmapSlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
+    return WriteTraceCounter.ofPage(readPage(read, last));
   }
 
   private static ByteBuffer readPage(Read read, long offset) throws IOException {

@@ -5,8 +5,8 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.DamageArea;
+import io.mirrorctl.core.format.DamageRecordArea;
+import io.mirrorctl.core.format.OwnershipClaimArea;
 import io.mirrorctl.core.format.Superblock;
 import java.util.List;
 import java.util.Optional;
@@ -23,33 +23,36 @@ public final class MetadataAreas {
 
   /** Returns the location of the bitmap's slots, at their current size. */
   public BitmapArea slotArea(Superblock own) {
-    return SlotStorage.area(own, bitmap.geometry(), bitmap.header().slots());
+    return BitmapSlotStorage.area(own, bitmap.geometry(), bitmap.header().slots());
   }
 
   /** Returns the location of a member's ownership record, or empty if it has no room for one. */
-  public Optional<ClaimArea> claimArea(Member member) {
+  public Optional<OwnershipClaimArea> claimArea(Member member) {
     Superblock own = member.superblock();
-    return ClaimArea.fits(member.device()) ? ClaimArea.of(own, slotArea(own)) : Optional.empty();
+    return OwnershipClaimArea.fits(member.device())
+        ? OwnershipClaimArea.of(own, slotArea(own))
+        : Optional.empty();
   }
 
   /**
-   * Returns the sectors of a member's bitmap and ownership records. The caller must have entered the I/O gate, because the bitmap can otherwise be resized.
+   * Returns the sectors of a member's bitmap and ownership records. The caller must have entered
+   * the I/O gate, because the bitmap can otherwise be resized.
    */
   public List<SectorRange> slotSectors(Superblock own) {
     if (kind == BitmapKind.NONE) {
       return List.of();
     }
     BitmapArea slots = slotArea(own);
-    return ClaimArea.of(own, slots)
+    return OwnershipClaimArea.of(own, slots)
         .map(claims -> List.of(slots.range(), claims.range()))
         .orElse(List.of(slots.range()));
   }
 
   /** Returns the location of a member's damage record, or empty if it has no room for one. */
-  public Optional<DamageArea> damageArea(Member member) {
+  public Optional<DamageRecordArea> damageArea(Member member) {
     Superblock own = member.superblock();
-    return ClaimArea.fits(member.device())
-        ? DamageArea.of(own, slotSectors(own))
+    return OwnershipClaimArea.fits(member.device())
+        ? DamageRecordArea.of(own, slotSectors(own))
         : Optional.empty();
   }
 }

@@ -1,7 +1,10 @@
 /**
  * The superblocks and bitmap slots on the members of a running array.
  *
- * <p>{@link Superblocks} and {@link SlotStorage} write this metadata, and {@link MemberSetSwitcher} updates it for each change of the members. {@link MetadataAreas} locates the adjacent records. {@link ExpectedDisks} checks that a disk is still the same member before its metadata is written.
+ * <p>{@link SuperblockWriter} and {@link BitmapSlotStorage} write this metadata, and {@link
+ * MemberSetSwitcher} updates it for each change of the members. {@link MetadataAreas} locates the
+ * adjacent records. {@link DiskIdentityMonitor} checks that a disk is still the same member before
+ * its metadata is written.
  *
  * <p>Not API: may change in any release.
  */

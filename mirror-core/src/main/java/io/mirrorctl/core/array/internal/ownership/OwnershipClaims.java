@@ -2,19 +2,19 @@ package io.mirrorctl.core.array.internal.ownership;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimOwner;
-import io.mirrorctl.core.format.ClaimReadResult;
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
+import io.mirrorctl.core.format.OwnershipClaimArea;
+import io.mirrorctl.core.format.OwnershipClaimBlock;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -34,13 +34,22 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The ownership records (claims) on the members, which show which nodes use the array. The records warn nodes outside the cluster: nodes of another ZooKeeper ensemble, and nodes that use the array exclusively (docs/reference/formats.md, decision 8).
+ * The ownership records (claims) on the members, which show which nodes use the array. The records
+ * warn nodes outside the cluster: nodes of another ZooKeeper ensemble, and nodes that use the array
+ * exclusively (docs/reference/formats.md, decision 8).
  *
- * <p>A failure to write a claim does not fail the member, because claims protect against operator mistakes, not against failing disks.
+ * <p>A failure to write a claim does not fail the member, because claims protect against operator
+ * mistakes, not against failing disks.
  *
- * <p>The protection has limits. If two owners both finish checking before either writes, the conflict is detected only at the next renewal. An inactive owner whose array was taken may still have writes in flight, and can keep writing until its next check. Claims do not detect a node that starts from copies of the disks while no other node uses the array. Members with sectors larger than 4096 bytes, or without space for the record, have no claims. Spares have no claims either, because a spare that hangs must not delay a takeover.
+ * <p>The protection has limits. If two owners both finish checking before either writes, the
+ * conflict is detected only at the next renewal. An inactive owner whose array was taken may still
+ * have writes in flight, and can keep writing until its next check. Claims do not detect a node
+ * that starts from copies of the disks while no other node uses the array. Members with sectors
+ * larger than 4096 bytes, or without space for the record, have no claims. Spares have no claims
+ * either, because a spare that hangs must not delay a takeover.
  *
- * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the other methods may be called at any time.
+ * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
+ * other methods may be called at any time.
  */
 public final class OwnershipClaims {
   private static final System.Logger LOG = System.getLogger(OwnershipClaims.class.getName());
@@ -48,9 +57,7 @@ public final class OwnershipClaims {
   /** The interval at which a node renews its claim. */
   static final int INTERVAL_MILLIS = 2000;
 
-  /**
-   * The shorter renewal interval that is used briefly while another node waits for a renewal.
-   */
+  /** The shorter renewal interval that is used briefly while another node waits for a renewal. */
   private static final int SHORT_MILLIS = 200;
 
   /** How long a release waits for renewals in flight; equal to a member's timeout. */
@@ -58,25 +65,24 @@ public final class OwnershipClaims {
 
   private final MemberChanges members;
   private final MetadataAreas areas;
-  private final ExpectedDisks expected;
+  private final DiskIdentityMonitor expected;
   private final UUID array;
   private final int slot;
   private final ClusterPort.Claimant claimant;
-  private final ClaimOwner owner;
+  private final ArrayOwnerIdentity owner;
   private final Env env;
-  private final ClaimWatch watch;
+  private final OwnerLivenessMonitor watch;
   private final AtomicLong counter = new AtomicLong();
 
   /**
-   * The members on which this node has written its claim. If another cluster overwrites one of these claims, this node loses ownership of the array.
+   * The members on which this node has written its claim. If another cluster overwrites one of
+   * these claims, this node loses ownership of the array.
    */
   private final Set<Member> marked = ConcurrentHashMap.newKeySet();
 
   private final Set<Member> failing = ConcurrentHashMap.newKeySet();
 
-  /**
-   * The claim renewals that are in flight. Guarded by this.
-   */
+  /** The claim renewals that are in flight. Guarded by this. */
   private final List<CompletableFuture<Void>> renewalsInFlight = new ArrayList<>();
 
   private final Set<Member> busy = ConcurrentHashMap.newKeySet();
@@ -86,23 +92,26 @@ public final class OwnershipClaims {
   private volatile boolean overruled;
 
   /** The location of a member's claim blocks. */
-  private record ClaimLocation(Leg leg, ClaimArea area) {
+  private record ClaimLocation(MirrorLeg leg, OwnershipClaimArea area) {
     Member member() {
       return leg.member();
     }
 
-    List<ClaimReadResult> read() throws IOException {
+    List<OwnershipClaimReadResult> read() throws IOException {
       return area.read(member().device());
     }
 
-    void write(ClaimBlock block, Set<WriteOption> options) throws IOException {
+    void write(OwnershipClaimBlock block, Set<WriteOption> options) throws IOException {
       area.write(member().device(), block, options);
     }
   }
 
   /** A claim of another owner. */
   private record ForeignClaim(
-      ClaimLocation place, int slot, ClaimReadResult read, ClaimWatch.ClaimState sight) {}
+      ClaimLocation place,
+      int slot,
+      OwnershipClaimReadResult read,
+      OwnerLivenessMonitor.ClaimState sight) {}
 
   /**
    * Creates the claims of an array.
@@ -114,7 +123,7 @@ public final class OwnershipClaims {
       UUID uuid,
       MemberChanges members,
       MetadataAreas areas,
-      ExpectedDisks expected,
+      DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
       ClusterPort.Claimant claimant) {
@@ -126,7 +135,7 @@ public final class OwnershipClaims {
     this.claimant = claimant;
     this.owner = claimant.owner();
     this.env = env;
-    this.watch = new ClaimWatch(array, owner, env::millis);
+    this.watch = new OwnerLivenessMonitor(array, owner, env::millis);
   }
 
   /**
@@ -184,12 +193,13 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Returns the claim of another owner that started to use the array at the same time, if there is one. Both owners detect such a conflict.
+   * Returns the claim of another owner that started to use the array at the same time, if there is
+   * one. Both owners detect such a conflict.
    */
   private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
     return found.stream()
         .filter(one -> !one.place().leg().isFaulty())
-        .filter(one -> one.sight() != ClaimWatch.ClaimState.SILENT)
+        .filter(one -> one.sight() != OwnerLivenessMonitor.ClaimState.SILENT)
         .findFirst();
   }
 
@@ -200,14 +210,14 @@ public final class OwnershipClaims {
     while (true) {
       List<ForeignClaim> found = readForeignClaims(places);
       for (ForeignClaim one : found) {
-        if (one.sight() == ClaimWatch.ClaimState.LIVING) {
+        if (one.sight() == OwnerLivenessMonitor.ClaimState.LIVING) {
           throw ArrayException.refused(livingText(one)).withRemedy(ArrayException.Remedy.OPERATOR);
         }
       }
-      if (found.stream().allMatch(one -> one.sight() == ClaimWatch.ClaimState.SILENT)) {
+      if (found.stream().allMatch(one -> one.sight() == OwnerLivenessMonitor.ClaimState.SILENT)) {
         return found;
       }
-      ClaimWatch.sleepUntilNextPoll(env, "another owner is using the array");
+      OwnerLivenessMonitor.sleepUntilNextPoll(env, "another owner is using the array");
     }
   }
 
@@ -230,11 +240,13 @@ public final class OwnershipClaims {
     return found;
   }
 
-  private List<ForeignClaim> foreign(ClaimLocation place, long asked, List<ClaimReadResult> reads) {
+  private List<ForeignClaim> foreign(
+      ClaimLocation place, long asked, List<OwnershipClaimReadResult> reads) {
     List<ForeignClaim> found = new ArrayList<>();
-    List<ClaimWatch.ClaimState> sights = watch.observe(place.member().uuid(), asked, reads);
+    List<OwnerLivenessMonitor.ClaimState> sights =
+        watch.observe(place.member().uuid(), asked, reads);
     for (int number = 0; number < reads.size(); number++) {
-      if (sights.get(number) != ClaimWatch.ClaimState.NOTHING) {
+      if (sights.get(number) != OwnerLivenessMonitor.ClaimState.NOTHING) {
         found.add(new ForeignClaim(place, number, reads.get(number), sights.get(number)));
       }
     }
@@ -242,31 +254,35 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Writes this node's claim and releases the claims of departed nodes. If another owner's claim has appeared since the last check, this method stops and returns that claim.
+   * Writes this node's claim and releases the claims of departed nodes. If another owner's claim
+   * has appeared since the last check, this method stops and returns that claim.
    */
   private Optional<ForeignClaim> mark(List<ClaimLocation> places, boolean alone)
       throws IOException {
     IOException failure = null;
     boolean done = false;
     for (ClaimLocation place : places) {
-      if (!place.leg().receives()) { // Skip members that receive no writes, so that a hung request on one of them cannot delay this node.
+      if (!place
+          .leg()
+          .receives()) { // Skip members that receive no writes, so that a hung request on one of
+                         // them cannot delay this node.
         continue;
       }
       try {
         long asked = watch.now();
-        List<ClaimReadResult> reads = place.read();
+        List<OwnershipClaimReadResult> reads = place.read();
         Optional<ForeignClaim> came = rival(foreign(place, asked, reads));
         if (came.isPresent()) {
           return came;
         }
         for (int number = 0; number < reads.size(); number++) {
-          ClaimReadResult read = reads.get(number);
+          OwnershipClaimReadResult read = reads.get(number);
           boolean gone = watch.isForeign(read) || (alone && watch.isHeldByOwn(read));
           if (gone && number != slot) {
-            place.write(block(number, ClaimBlock.State.RELEASED), WriteOption.NONE);
+            place.write(block(number, OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
           }
         }
-        place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
+        place.write(block(slot, OwnershipClaimBlock.State.HELD), WriteOption.NONE);
         place.member().flush();
         marked.add(place.member());
         done = true;
@@ -288,7 +304,8 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Renews the claims more often for a short time. A joining node watches for these renewals to verify that it uses the same disks.
+   * Renews the claims more often for a short time. A joining node watches for these renewals to
+   * verify that it uses the same disks.
    */
   public void renewFrequently() {
     for (int millis = SHORT_MILLIS; millis < INTERVAL_MILLIS; millis += SHORT_MILLIS) {
@@ -340,17 +357,17 @@ public final class OwnershipClaims {
   private void renew(ClaimLocation place) {
     try {
       long asked = watch.now();
-      List<ClaimReadResult> reads = place.read();
-      ClaimReadResult own = reads.get(slot);
+      List<OwnershipClaimReadResult> reads = place.read();
+      OwnershipClaimReadResult own = reads.get(slot);
       List<ForeignClaim> others = foreign(place, asked, reads);
       if (watch.isForeign(own) && marked.contains(place.member())) {
         overrule(
             "the ownership record on %s shows that the array was taken by %s"
-                .formatted(place.member(), ClaimWatch.describeOwner(own)));
+                .formatted(place.member(), OwnerLivenessMonitor.describeOwner(own)));
         return;
       }
       if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
-        expected.check(place.leg(), ExpectedDisks.CheckLevel.CLOSE);
+        expected.check(place.leg(), DiskIdentityMonitor.CheckLevel.CLOSE);
       }
       boolean unknown = false;
       for (ForeignClaim other : others) {
@@ -366,7 +383,7 @@ public final class OwnershipClaims {
       // An unknown claim in this node's slot is not overwritten yet. Such a claim is left over on a
       // member that has only just been added.
       if (!unknown) {
-        place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
+        place.write(block(slot, OwnershipClaimBlock.State.HELD), WriteOption.NONE);
         marked.add(place.member());
       }
       failing.remove(place.member());
@@ -380,11 +397,13 @@ public final class OwnershipClaims {
   private void releaseObsolete(ForeignClaim other) throws IOException {
     LOG.log(
         Level.INFO,
-        "{0}: found an obsolete claim by {1}",
+        "{0}: found an obsolete ownership claim by {1}",
         other.place().member(),
         describeOwner(other));
     if (other.slot() != slot) {
-      other.place().write(block(other.slot(), ClaimBlock.State.RELEASED), WriteOption.NONE);
+      other
+          .place()
+          .write(block(other.slot(), OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
     }
   }
 
@@ -416,7 +435,7 @@ public final class OwnershipClaims {
     for (ClaimLocation place : locations()) {
       if (place.leg().receives() && taken && !overruled) {
         try {
-          place.write(block(dead, ClaimBlock.State.RELEASED), WriteOption.NONE);
+          place.write(block(dead, OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
         } catch (IOException e) {
           failed(place, e);
         }
@@ -425,7 +444,8 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Stops the renewals and marks this node's claim as released. The release is the node's last write to the array.
+   * Stops the renewals and marks this node's claim as released. The release is the node's last
+   * write to the array.
    */
   public void release() {
     List<CompletableFuture<Void>> last;
@@ -452,7 +472,7 @@ public final class OwnershipClaims {
       boolean hangs = busy.contains(place.member());
       if (marked.contains(place.member()) && place.leg().receives() && !hangs) {
         try {
-          place.write(block(slot, ClaimBlock.State.RELEASED), WriteOption.ONLY_DURABLE);
+          place.write(block(slot, OwnershipClaimBlock.State.RELEASED), WriteOption.ONLY_DURABLE);
         } catch (IOException e) {
           failed(place, e);
         }
@@ -462,15 +482,16 @@ public final class OwnershipClaims {
 
   private List<ClaimLocation> locations() {
     List<ClaimLocation> places = new ArrayList<>();
-    for (Leg leg : members.current().legs()) {
-      Optional<ClaimArea> own = areas.claimArea(leg.member()).filter(area -> slot < area.slots());
+    for (MirrorLeg leg : members.current().legs()) {
+      Optional<OwnershipClaimArea> own =
+          areas.claimArea(leg.member()).filter(area -> slot < area.slots());
       own.ifPresent(area -> places.add(new ClaimLocation(leg, area)));
     }
     return places;
   }
 
-  private ClaimBlock block(int of, ClaimBlock.State state) {
-    return new ClaimBlock(
+  private OwnershipClaimBlock block(int of, OwnershipClaimBlock.State state) {
+    return new OwnershipClaimBlock(
         array,
         of,
         owner,
@@ -482,13 +503,16 @@ public final class OwnershipClaims {
   }
 
   private static String describeOwner(ForeignClaim found) {
-    return ClaimWatch.describeOwner(found.read());
+    return OwnerLivenessMonitor.describeOwner(found.read());
   }
 
   private String livingText(ForeignClaim found) {
     boolean otherEnsemble =
-        ClaimWatch.block(found.read()).filter(b -> b.owner().cluster().isEmpty()).isEmpty();
-    return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop the" + " array there first, because --force does not override an active claim")
+        OwnerLivenessMonitor.block(found.read())
+            .filter(b -> b.owner().cluster().isEmpty())
+            .isEmpty();
+    return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop the"
+            + " array there first, because --force does not override an active claim")
         .formatted(
             found.place().member(),
             describeOwner(found),
@@ -497,7 +521,7 @@ public final class OwnershipClaims {
 
   private static String silenceText(ForeignClaim found) {
     String last =
-        ClaimWatch.block(found.read())
+        OwnerLivenessMonitor.block(found.read())
             .map(block -> ", last at %s by its clock".formatted(time(block)))
             .orElse("");
     return ("%s says that it is in use by %s, not through this node's ZooKeeper ensemble;"
@@ -507,11 +531,12 @@ public final class OwnershipClaims {
         .formatted(
             found.place().member(),
             describeOwner(found),
-            TimeUnit.MILLISECONDS.toSeconds(ClaimWatch.silenceTimeoutMillis(found.read())),
+            TimeUnit.MILLISECONDS.toSeconds(
+                OwnerLivenessMonitor.silenceTimeoutMillis(found.read())),
             last);
   }
 
-  private static Instant time(ClaimBlock block) {
+  private static Instant time(OwnershipClaimBlock block) {
     return Instant.ofEpochSecond(block.writtenMillis() / 1000);
   }
 }

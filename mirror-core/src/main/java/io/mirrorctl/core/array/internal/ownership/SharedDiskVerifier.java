@@ -2,13 +2,13 @@ package io.mirrorctl.core.array.internal.ownership;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.ClaimReadResult;
+import io.mirrorctl.core.format.OwnershipClaimArea;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
 import java.io.IOException;
 import java.util.HashMap;
 import java.util.List;
@@ -18,16 +18,21 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * A check that a node's disks are the same disks that the other nodes of its cluster use. A copy of a disk has an identical superblock, so without this check each node would continue with its own data. The other nodes continually renew their ownership records (claims), so a disk on which those claims do not change is a copy.
+ * A check that a node's disks are the same disks that the other nodes of its cluster use. A copy of
+ * a disk has an identical superblock, so without this check each node would continue with its own
+ * data. The other nodes continually renew their ownership records (claims), so a disk on which
+ * those claims do not change is a copy.
  */
 public final class SharedDiskVerifier {
   /** How long a node that is able to write may leave its claim unchanged. */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaims.INTERVAL_MILLIS;
 
   /**
-   * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's I/O was paused, in which case the other nodes' I/O was paused too.
+   * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's
+   * I/O was paused, in which case the other nodes' I/O was paused too.
    */
-  private static final long MIN_POLLS = TIMEOUT_MILLIS / ClaimWatch.POLL_INTERVAL.toMillis();
+  private static final long MIN_POLLS =
+      TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
 
   private final UUID uuid;
   private final MemberChanges members;
@@ -44,14 +49,15 @@ public final class SharedDiskVerifier {
    *
    * @param since the time at which it was first seen
    */
-  private record Seen(ClaimReadResult read, long since, int looks) {
+  private record Seen(OwnershipClaimReadResult read, long since, int looks) {
     Seen again() {
       return new Seen(read, since, looks + 1);
     }
   }
 
   /**
-   * The conclusion about a disk that is drawn from another node's claim. If the claims of several nodes lead to different conclusions, the constant that is declared first takes precedence.
+   * The conclusion about a disk that is drawn from another node's claim. If the claims of several
+   * nodes lead to different conclusions, the constant that is declared first takes precedence.
    */
   private enum Verdict {
     /** The claim was renewed. */
@@ -80,20 +86,22 @@ public final class SharedDiskVerifier {
    * @throws ArrayException if one of the disks is not the disk that the other nodes use
    */
   public void check() throws IOException {
-    List<Member> pending = members.current().receiving().stream().map(Leg::member).toList();
+    List<Member> pending = members.current().receiving().stream().map(MirrorLeg::member).toList();
     while (!pending.isEmpty()) {
       Map<Member, Verdict> sights = new HashMap<>();
       for (Member member : pending) {
         sights.put(member, poll(member));
         if (sights.get(member) == Verdict.OTHER_DISK) {
           throw ArrayException.refused(
-              ("%s is not the disk that other nodes use as this member, but perhaps a" + " copy of it: the writes of those nodes do not appear on this disk; give" + " this node the same disk that the other nodes use")
+              ("%s is not the disk that other nodes use as this member, but perhaps a"
+                      + " copy of it: the writes of those nodes do not appear on this disk; give"
+                      + " this node the same disk that the other nodes use")
                   .formatted(member));
         }
       }
       pending = pending.stream().filter(m -> sights.get(m) == Verdict.NOT_YET_KNOWN).toList();
       if (!pending.isEmpty()) {
-        ClaimWatch.sleepUntilNextPoll(env, "other nodes use the same disks");
+        OwnerLivenessMonitor.sleepUntilNextPoll(env, "other nodes use the same disks");
       }
     }
   }
@@ -103,8 +111,8 @@ public final class SharedDiskVerifier {
    * path to the disk.
    */
   private Verdict poll(Member member) throws IOException {
-    Optional<ClaimArea> area = areas.claimArea(member);
-    List<ClaimReadResult> reads;
+    Optional<OwnershipClaimArea> area = areas.claimArea(member);
+    List<OwnershipClaimReadResult> reads;
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
     } catch (IOException e) {
@@ -121,7 +129,7 @@ public final class SharedDiskVerifier {
     return all;
   }
 
-  private Verdict poll(MemberSlot place, long incarnation, ClaimReadResult read)
+  private Verdict poll(MemberSlot place, long incarnation, OwnershipClaimReadResult read)
       throws IOException {
     long now = env.millis();
     Seen before = seen.get(place);
@@ -138,9 +146,9 @@ public final class SharedDiskVerifier {
     return couldWrite && next.looks() > MIN_POLLS ? Verdict.OTHER_DISK : Verdict.NOT_YET_KNOWN;
   }
 
-  private boolean isOf(long incarnation, ClaimReadResult read) {
-    return read instanceof ClaimReadResult.Unsupported
-        || ClaimWatch.block(read)
+  private boolean isOf(long incarnation, OwnershipClaimReadResult read) {
+    return read instanceof OwnershipClaimReadResult.Unsupported
+        || OwnerLivenessMonitor.block(read)
             .filter(block -> block.array().equals(uuid))
             .filter(block -> block.owner().incarnation() == incarnation)
             .isPresent();

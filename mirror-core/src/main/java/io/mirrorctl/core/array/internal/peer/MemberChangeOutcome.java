@@ -4,11 +4,11 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
@@ -23,13 +23,16 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The outcome of another node's member change, as recorded in the members' superblocks. The outcome yields the member set that all nodes use from then on. Reading the outcome changes nothing.
+ * The outcome of another node's member change, as recorded in the members' superblocks. The outcome
+ * yields the member set that all nodes use from then on. Reading the outcome changes nothing.
  *
  * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
  */
 final class MemberChangeOutcome {
   /**
-   * The amount by which the event count skips ahead after a change with an unknown outcome. The value exceeds the number of increments that could result if several nodes in succession attempt the change and die.
+   * The amount by which the event count skips ahead after a change with an unknown outcome. The
+   * value exceeds the number of increments that could result if several nodes in succession attempt
+   * the change and die.
    */
   private static final int ATTEMPTS = 1000;
 
@@ -37,19 +40,19 @@ final class MemberChangeOutcome {
   private record Found(Superblock superblock, BadBlockLog badBlocks) {}
 
   private final MemberSet before;
-  private final ProposedChange proposed;
+  private final PendingMemberChange proposed;
   private final Map<Member, Found> found;
   private final Superblock freshest;
 
   /** The members that may have lost this node's writes, in their state before the change. */
-  private final List<LegIo.Failure> restarted;
+  private final List<ParallelMemberIo.Failure> restarted;
 
   private MemberChangeOutcome(
       MemberSet before,
-      ProposedChange proposed,
+      PendingMemberChange proposed,
       Map<Member, Found> found,
       Superblock freshest,
-      List<LegIo.Failure> restarted) {
+      List<ParallelMemberIo.Failure> restarted) {
     this.before = before;
     this.proposed = proposed;
     this.found = found;
@@ -58,17 +61,21 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reads the superblocks of all available members, including faulty members and incoming disks. If a member is unreadable only because it has lost unflushed writes, this method acknowledges the loss and reads again. The caller must then handle the {@link #losses}.
-   * @param decided the event count of a change that a live node is making. If superblocks with this count mark a member as leaving, that member is not read, because its disk may hang
+   * Reads the superblocks of all available members, including faulty members and incoming disks. If
+   * a member is unreadable only because it has lost unflushed writes, this method acknowledges the
+   * loss and reads again. The caller must then handle the {@link #losses}.
+   *
+   * @param decided the event count of a change that a live node is making. If superblocks with this
+   *     count mark a member as leaving, that member is not read, because its disk may hang
    */
-  static MemberChangeOutcome read(MemberSet set, ProposedChange proposed, OptionalLong decided)
+  static MemberChangeOutcome read(MemberSet set, PendingMemberChange proposed, OptionalLong decided)
       throws ArrayException {
     Map<Member, Found> found = new LinkedHashMap<>();
     List<String> unread = new ArrayList<>();
-    List<LegIo.Failure> restarted = new ArrayList<>();
-    List<Leg> givenUp =
+    List<ParallelMemberIo.Failure> restarted = new ArrayList<>();
+    List<MirrorLeg> givenUp =
         set.legs().stream().filter(leg -> leg.member().device().isAbandoned()).toList();
-    for (Leg leg : set.legs()) {
+    for (MirrorLeg leg : set.legs()) {
       if (!givenUp.contains(leg)) {
         read(leg, found, unread).ifPresent(restarted::add);
       }
@@ -76,7 +83,7 @@ final class MemberChangeOutcome {
     Optional<Superblock> told =
         freshest(found)
             .map(one -> one.events() >= decided.orElse(Long.MAX_VALUE) ? one.settled() : one);
-    for (Leg leg : givenUp) {
+    for (MirrorLeg leg : givenUp) {
       if (told.map(others -> isActive(others, leg)).orElse(true)) {
         readAgain(leg, found, unread).ifPresent(restarted::add);
       }
@@ -84,10 +91,10 @@ final class MemberChangeOutcome {
     Optional<Superblock> freshest = freshest(found).map(Superblock::settled);
     if (freshest.isEmpty()) {
       throw ArrayException.failed(
-          "no member has a superblock that can be read: " + String.join("; ", unread));
+          "no member has a readable superblock: " + String.join("; ", unread));
     }
     for (Member member : proposed.incoming()) {
-      var _ = read(new Leg(member, -1, new MemberState.Spare()), found, unread);
+      var _ = read(new MirrorLeg(member, -1, new MemberState.Spare()), found, unread);
     }
     return new MemberChangeOutcome(set, proposed, found, freshest.get(), restarted);
   }
@@ -96,16 +103,15 @@ final class MemberChangeOutcome {
     return Superblock.freshest(found.values().stream().map(Found::superblock));
   }
 
-  private static boolean isActive(Superblock told, Leg leg) {
+  private static boolean isActive(Superblock told, MirrorLeg leg) {
     return told.roleOf(leg.member().devNumber()) < told.raidDisks();
   }
 
-  /**
-   * Reads a member that this node has stopped using but that the other nodes still rely on.
-   */
-  private static Optional<LegIo.Failure> readAgain(
-      Leg leg, Map<Member, Found> found, List<String> unread) {
-    Optional<LegIo.Failure> out = LegIo.attempt(leg, one -> one.member().device().reinstate());
+  /** Reads a member that this node has stopped using but that the other nodes still rely on. */
+  private static Optional<ParallelMemberIo.Failure> readAgain(
+      MirrorLeg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<ParallelMemberIo.Failure> out =
+        ParallelMemberIo.attempt(leg, one -> one.member().device().reinstate());
     if (out.isPresent()) {
       unread.add(out.get().cause().getMessage());
       return Optional.empty();
@@ -114,15 +120,17 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reads a member's metadata. Returns a failure if the member's device reported that it has lost unflushed writes.
+   * Reads a member's metadata. Returns a failure if the member's device reported that it has lost
+   * unflushed writes.
    */
-  private static Optional<LegIo.Failure> read(
-      Leg leg, Map<Member, Found> found, List<String> unread) {
-    Optional<LegIo.Failure> failure = LegIo.attempt(leg, one -> read(one.member(), found));
-    Optional<LegIo.Failure> loss = failure.filter(LegIo.Failure::isCacheLoss);
+  private static Optional<ParallelMemberIo.Failure> read(
+      MirrorLeg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<ParallelMemberIo.Failure> failure =
+        ParallelMemberIo.attempt(leg, one -> read(one.member(), found));
+    Optional<ParallelMemberIo.Failure> loss = failure.filter(ParallelMemberIo.Failure::isCacheLoss);
     if (loss.isPresent()) {
       leg.member().device().acknowledgeLoss();
-      failure = LegIo.attempt(leg, one -> read(one.member(), found));
+      failure = ParallelMemberIo.attempt(leg, one -> read(one.member(), found));
     }
     failure.ifPresent(unreadable -> unread.add(unreadable.cause().getMessage()));
     return loss;
@@ -139,14 +147,14 @@ final class MemberChangeOutcome {
    * Returns the active members that may have lost this node's writes and that this change does not
    * rebuild.
    */
-  List<LegIo.Failure> losses(MemberSet next) {
-    List<LegIo.Failure> losses = new ArrayList<>();
-    for (LegIo.Failure loss : restarted) {
-      Leg was = loss.leg();
+  List<ParallelMemberIo.Failure> losses(MemberSet next) {
+    List<ParallelMemberIo.Failure> losses = new ArrayList<>();
+    for (ParallelMemberIo.Failure loss : restarted) {
+      MirrorLeg was = loss.leg();
       next.find(was.member())
           .filter(leg -> was.receives() && leg.receives())
           .filter(leg -> !(was.isInSync() && leg.isRecovering()))
-          .ifPresent(leg -> losses.add(new LegIo.Failure(leg, loss.cause())));
+          .ifPresent(leg -> losses.add(new ParallelMemberIo.Failure(leg, loss.cause())));
     }
     return losses;
   }
@@ -172,15 +180,16 @@ final class MemberChangeOutcome {
     return freshest.resyncOffset();
   }
 
-  /**
-   * Returns the member set that the superblocks record after a completed change.
-   */
+  /** Returns the member set that the superblocks record after a completed change. */
   MemberSet set() throws ArrayException {
     return set(false, events());
   }
 
   /**
-   * Returns the member set that all nodes adopt when no node knows how far a change progressed. A member that was being re-added but whose superblock was not updated stays faulty, and an unreadable member becomes faulty. An unreadable member may be the only one with the newest metadata, so the event count skips ahead of any count that this member could have.
+   * Returns the member set that all nodes adopt when no node knows how far a change progressed. A
+   * member that was being re-added but whose superblock was not updated stays faulty, and an
+   * unreadable member becomes faulty. An unreadable member may be the only one with the newest
+   * metadata, so the event count skips ahead of any count that this member could have.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
@@ -195,19 +204,19 @@ final class MemberChangeOutcome {
 
   private MemberSet set(boolean undecided, long events) throws ArrayException {
     checkAllAttached();
-    List<Leg> legs = new ArrayList<>();
-    List<Leg> come = new ArrayList<>();
+    List<MirrorLeg> legs = new ArrayList<>();
+    List<MirrorLeg> come = new ArrayList<>();
     for (Member member : proposed.incoming()) {
       arrived(member, undecided).ifPresent(come::add);
     }
-    for (Leg leg : before.legs()) {
-      if (!isGone(leg) && !isSuperseded(leg, come)) {
+    for (MirrorLeg leg : before.legs()) {
+      if (!wasRemoved(leg) && !isSuperseded(leg, come)) {
         legs.add(settled(leg, undecided));
       }
     }
     legs.addAll(come);
-    ImmutableList<Leg> all = ImmutableList.copyOf(legs);
-    if (all.stream().noneMatch(Leg::isInSync)) {
+    ImmutableList<MirrorLeg> all = ImmutableList.copyOf(legs);
+    if (all.stream().noneMatch(MirrorLeg::isInSync)) {
       throw ArrayException.failed("this node cannot reach any in-sync member");
     }
     return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
@@ -216,18 +225,18 @@ final class MemberChangeOutcome {
   /**
    * Returns the state of an incoming disk, or empty if its superblock does not record its arrival.
    */
-  private Optional<Leg> arrived(Member member, boolean undecided) throws ArrayException {
+  private Optional<MirrorLeg> arrived(Member member, boolean undecided) throws ArrayException {
     int role = freshest.roleOf(member.devNumber());
     Superblock own = own(member);
     boolean told =
         own != null && own.events() == freshest.events() && own.devNumber() == member.devNumber();
     if (role >= freshest.raidDisks()) {
       return told && role == Superblock.ROLE_SPARE
-          ? Optional.of(new Leg(member, -1, new MemberState.Spare()))
+          ? Optional.of(new MirrorLeg(member, -1, new MemberState.Spare()))
           : Optional.empty();
     }
     if (told) {
-      return Optional.of(new Leg(member, role, AssemblyPlan.activeState(own)));
+      return Optional.of(new MirrorLeg(member, role, AssemblyPlan.activeState(own)));
     }
     if (!undecided) {
       throw ArrayException.failed(
@@ -239,9 +248,10 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns whether a member has been removed from the array. A member that remains in the array has a role, is marked faulty after having had a role, or has received the new event count.
+   * Returns whether a member has been removed from the array. A member that remains in the array
+   * has a role, is marked faulty after having had a role, or has received the new event count.
    */
-  private boolean isGone(Leg leg) {
+  private boolean wasRemoved(MirrorLeg leg) {
     int number = leg.member().devNumber();
     int role = freshest.roleOf(number);
     Superblock own = own(leg.member());
@@ -255,17 +265,18 @@ final class MemberChangeOutcome {
    * Returns whether the member's number now belongs to another disk, or its disk is now another
    * member.
    */
-  private static boolean isSuperseded(Leg leg, List<Leg> come) {
+  private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> come) {
     Member old = leg.member();
     return !leg.receives()
         && come.stream()
-            .map(Leg::member)
+            .map(MirrorLeg::member)
             .anyMatch(
                 other -> other.devNumber() == old.devNumber() || other.disk().equals(old.disk()));
   }
 
   /**
-   * Updates the member objects with the superblocks and bad-block logs that were read. An incoming disk whose superblock lacks the newest event count keeps its previous metadata.
+   * Updates the member objects with the superblocks and bad-block logs that were read. An incoming
+   * disk whose superblock lacks the newest event count keeps its previous metadata.
    */
   void applyToMembers() {
     found.forEach((member, read) -> {
@@ -291,10 +302,10 @@ final class MemberChangeOutcome {
     }
   }
 
-  private Leg settled(Leg leg, boolean undecided) throws ArrayException {
+  private MirrorLeg settled(MirrorLeg leg, boolean undecided) throws ArrayException {
     int role = freshest.roleOf(leg.member().devNumber());
     if (role < freshest.raidDisks()) {
-      return new Leg(leg.member(), role, leg.state()).with(active(leg, role, undecided));
+      return new MirrorLeg(leg.member(), role, leg.state()).with(active(leg, role, undecided));
     }
     Superblock own = own(leg.member());
     boolean told = own != null && own.events() == freshest.events();
@@ -309,7 +320,7 @@ final class MemberChangeOutcome {
   }
 
   /** Returns whether the member's replacement has become in sync with this change. */
-  private boolean isReplaced(Leg leg) {
+  private boolean isReplaced(MirrorLeg leg) {
     return before.legs().stream()
         .filter(other ->
             other.member() != leg.member() && other.role() == leg.role() && other.isRecovering())
@@ -320,7 +331,7 @@ final class MemberChangeOutcome {
                 && AssemblyPlan.activeState(own) instanceof MemberState.InSync);
   }
 
-  private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {
+  private MemberState active(MirrorLeg leg, int role, boolean undecided) throws ArrayException {
     Superblock own = own(leg.member());
     // A member may lag by one event if the node that made the change died before writing to it.
     if (own != null && own.events() + 1 >= freshest.events()) {

@@ -1,7 +1,8 @@
 /**
  * The handling of requests that other nodes send to a shared array.
  *
- * <p>{@link SharedArrayControl} implements {@code ArrayControl}. After another node has changed the members, {@link MemberChangeOutcome} reads the outcome from the superblocks.
+ * <p>{@link PeerRequestHandler} implements {@code ArrayControl}. After another node has changed the
+ * members, {@link MemberChangeOutcome} reads the outcome from the superblocks.
  *
  * <p>Not API: may change in any release.
  */

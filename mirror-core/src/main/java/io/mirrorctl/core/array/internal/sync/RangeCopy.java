@@ -1,21 +1,21 @@
 package io.mirrorctl.core.array.internal.sync;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.LateEffects;
-import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumBlocks;
-import io.mirrorctl.core.array.internal.integrity.Reconciler;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.integrity.ChecksumBlockUnits;
+import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
+import io.mirrorctl.core.array.internal.integrity.MemberCopyReconciler;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.member.AlignedPieces;
+import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -28,8 +28,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -45,17 +45,24 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The copy step of a resync or rebuild, which copies one range between members. The source is the member that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked, so no write can intervene. A target that returns an error is marked as faulty. If the source cannot be read, the next member is used, and the source is marked as faulty unless it can be repaired. A member that is being rebuilt receives all readable data, and records the unreadable sectors in its bad-block log. If the array has checksums, {@link Reconciler} first writes the correct data to the source.
+ * The copy step of a resync or rebuild, which copies one range between members. The source is the
+ * member that serves reads, unless {@link LateWriteRanges} requires another source. The range is
+ * locked, so no write can intervene. A target that returns an error is marked as faulty. If the
+ * source cannot be read, the next member is used, and the source is marked as faulty unless it can
+ * be repaired. A member that is being rebuilt receives all readable data, and records the
+ * unreadable sectors in its bad-block log. If the array has checksums, {@link MemberCopyReconciler}
+ * first writes the correct data to the source.
  */
 public final class RangeCopy {
   /**
-   * The number of times that a source may fail checksum verification before its data is copied without verification.
+   * The number of times that a source may fail checksum verification before its data is copied
+   * without verification.
    */
   private static final int MAX_ATTEMPTS = 3;
 
-  private final LargestSector unit;
+  private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final MetadataAreas areas;
   private final ClusterPort cluster;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
@@ -63,17 +70,17 @@ public final class RangeCopy {
   private final IoGate gate;
   private final ReadRepair repair;
   private final ArrayChecksums checksums;
-  private final ReadSelection policy;
+  private final ReadBalancingStrategy policy;
   private final LateWriteRanges late;
   private final Executor io;
 
   public RangeCopy(
-      ReadSelection policy,
-      LargestSector unit,
+      ReadBalancingStrategy policy,
+      MaxMemberSectorSize unit,
       MemberChanges members,
       IoGate gate,
       RangeLock ranges,
-      MemberWrites writes,
+      MemberWriteDispatcher writes,
       MetadataAreas areas,
       ClusterPort cluster,
       Env env,
@@ -105,10 +112,13 @@ public final class RangeCopy {
 
   /**
    * Makes the targets identical to the source in a range that lies within one read unit.
-   * @param goesOn returns whether to continue. The condition is checked between pieces, because each piece may take a long time
-   * @return true if every wanted target now holds the data; false if the set of members has changed and the caller must retry
+   *
+   * @param goesOn returns whether to continue. The condition is checked between pieces, because
+   *     each piece may take a long time
+   * @return true if every wanted target now holds the data; false if the set of members has changed
+   *     and the caller must retry
    */
-  boolean copy(SectorRange range, Predicate<Leg> wanted, BooleanSupplier goesOn)
+  boolean copy(SectorRange range, Predicate<MirrorLeg> wanted, BooleanSupplier goesOn)
       throws IOException {
     Result whole = copyWhole(range, wanted);
     if (whole != Result.SICK) {
@@ -133,13 +143,14 @@ public final class RangeCopy {
     return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
   }
 
-  private Result copyWhole(SectorRange range, Predicate<Leg> wanted) throws IOException {
+  private Result copyWhole(SectorRange range, Predicate<MirrorLeg> wanted) throws IOException {
     ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
     try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       // A member with larger sectors may have been added since the bad blocks were logged.
       BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
-      List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
+      List<MirrorLeg> filled =
+          targets(members.current(), null, wanted.and(MirrorLeg::isRecovering));
       Result result = logBadBlocks(lost, filled) ? Result.DONE : Result.CHANGED;
       for (SectorRange part : members.current().splitAtBadBlocks(all.without(lost))) {
         for (SectorRange piece : late.split(part)) {
@@ -158,11 +169,16 @@ public final class RangeCopy {
   }
 
   /**
-   * Records the lost sectors in the bad-block logs of the targets, and returns whether all targets have logged the sectors. On a clustered array, logging requires a change on all nodes. A member whose log has no room for the sectors is marked as faulty.
+   * Records the lost sectors in the bad-block logs of the targets, and returns whether all targets
+   * have logged the sectors. On a clustered array, logging requires a change on all nodes. A member
+   * whose log has no room for the sectors is marked as faulty.
    */
-  private boolean logBadBlocks(BadBlockLog lost, List<Leg> targets) throws IOException {
+  private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
     List<Member> lacking =
-        targets.stream().map(Leg::member).filter(member -> !member.isFullyLogged(lost)).toList();
+        targets.stream()
+            .map(MirrorLeg::member)
+            .filter(member -> !member.isFullyLogged(lost))
+            .toList();
     if (lacking.isEmpty()) {
       return true;
     }
@@ -176,9 +192,9 @@ public final class RangeCopy {
     return lacking.stream().allMatch(member -> member.isFullyLogged(lost));
   }
 
-  private Result copyHeld(SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer)
+  private Result copyHeld(SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer)
       throws IOException {
-    Optional<ActiveChecksums> kept = checksums.kept();
+    Optional<ChecksumComponents> kept = checksums.kept();
     BlockChecksums expected =
         kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);
     boolean equalizes = members.current().inSync().stream().anyMatch(wanted);
@@ -202,32 +218,34 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns whether the members must be compared, because a source that matches the expected checksums may still have incorrect data.
+   * Returns whether the members must be compared, because a source that matches the expected
+   * checksums may still have incorrect data.
    */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
     if (checksums.damage().isListed(range)) {
       return true;
     }
-    List<Leg> inSync = members.readable();
+    List<MirrorLeg> inSync = members.readable();
     if (!equalizes
-        && (inSync.size() < 2 || (!cluster.isShared() && ChecksumBlocks.areAllKnown(expected)))) {
+        && (inSync.size() < 2
+            || (!cluster.isShared() && ChecksumBlockUnits.areAllKnown(expected)))) {
       return false;
     }
     gate.enter();
     try {
-      return !members.readable().stream().allMatch(leg -> LegIo.isHole(leg, range));
+      return !members.readable().stream().allMatch(leg -> ParallelMemberIo.isHole(leg, range));
     } finally {
       gate.exit();
     }
   }
 
   /** Reconciles the in-sync members in a range that is not copied. */
-  void reconcile(ActiveChecksums kept, SectorRange range) throws IOException {
-    AlignedPieces.forEach(
+  void reconcile(ChecksumComponents kept, SectorRange range) throws IOException {
+    AlignedRangeSplitter.forEach(
         range.startBytes(),
         range.startBytes() + range.lengthBytes(),
-        ReadSelection.UNIT_BYTES,
+        ReadBalancingStrategy.UNIT_BYTES,
         (at, length) -> {
           SectorRange piece = SectorRange.coveringBytes(at, length);
           try (var _ = ranges.acquire(piece)) {
@@ -239,10 +257,11 @@ public final class RangeCopy {
   }
 
   /**
-   * Reconciles the members in a locked range, and returns the checksums of the data that was selected as correct.
+   * Reconciles the members in a locked range, and returns the checksums of the data that was
+   * selected as correct.
    */
-  private BlockChecksums reconcileHeld(ActiveChecksums kept, SectorRange range, boolean equalizes)
-      throws IOException {
+  private BlockChecksums reconcileHeld(
+      ChecksumComponents kept, SectorRange range, boolean equalizes) throws IOException {
     BlockChecksums selected = BlockChecksums.none(range);
     checksums
         .reconciler()
@@ -261,28 +280,31 @@ public final class RangeCopy {
   }
 
   private Result copyHeld(
-      SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer, BlockChecksums expected)
+      SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer, BlockChecksums expected)
       throws IOException {
-    List<LegIo.Failure> failures = List.of();
-    Optional<LegIo.Failure> unreadable = Optional.empty();
+    List<ParallelMemberIo.Failure> failures = List.of();
+    Optional<ParallelMemberIo.Failure> unreadable = Optional.empty();
     Map<Member, BadBlockLog> overwritten;
     MemberSet set;
-    Leg source;
+    MirrorLeg source;
     gate.enter();
     try {
       set = members.current();
       source = source(set, range).orElse(null);
-      List<Leg> targets = targets(set, source, wanted);
+      List<MirrorLeg> targets = targets(set, source, wanted);
       if (targets.isEmpty()) {
         return Result.DONE;
       }
-      if (source != null && source.member().discardsToZeroes() && LegIo.isHole(source, range)) {
+      if (source != null
+          && source.member().discardsToZeroes()
+          && ParallelMemberIo.isHole(source, range)) {
         if (expected.contradictsZeroes()) {
           return Result.SUSPECT;
         }
-        failures = LegIo.run(targets, leg -> zero(leg, range), io);
+        failures = ParallelMemberIo.run(targets, leg -> zero(leg, range), io);
       } else if (source != null) {
-        unreadable = LegIo.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
+        unreadable =
+            ParallelMemberIo.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
         if (unreadable.isEmpty()) {
           if (expected.contradicts(range.startBytes(), buffer.flip())) {
             return Result.SUSPECT;
@@ -301,15 +323,18 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must be inside the I/O gate.
+   * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must
+   * be inside the I/O gate.
    */
-  private static Map<Member, BadBlockLog> overwritten(List<Leg> targets, BadBlockLog sectors) {
+  private static Map<Member, BadBlockLog> overwritten(
+      List<MirrorLeg> targets, BadBlockLog sectors) {
     Map<Member, BadBlockLog> all = new LinkedHashMap<>();
     targets.forEach(leg -> all.put(leg.member(), leg.member().overwrittenAmong(sectors)));
     return all;
   }
 
-  private Result completeCopy(List<LegIo.Failure> failures, Map<Member, BadBlockLog> overwritten)
+  private Result completeCopy(
+      List<ParallelMemberIo.Failure> failures, Map<Member, BadBlockLog> overwritten)
       throws IOException {
     if (!failures.isEmpty()) {
       failures.forEach(writes::lose);
@@ -328,16 +353,16 @@ public final class RangeCopy {
    */
   private Result copyByPieces(
       SectorRange range,
-      Predicate<Leg> wanted,
+      Predicate<MirrorLeg> wanted,
       ByteBuffer buffer,
-      Optional<LegIo.Failure> unreadable,
+      Optional<ParallelMemberIo.Failure> unreadable,
       MemberSet set,
       BlockChecksums expected)
       throws IOException {
     buffer.limit((int) range.lengthBytes());
-    Leg mended = unreadable.map(LegIo.Failure::leg).orElse(null);
+    MirrorLeg mended = unreadable.map(ParallelMemberIo.Failure::leg).orElse(null);
     BadBlockLog lost = BadBlockLog.EMPTY;
-    List<Leg> asked = targets(set, mended, wanted);
+    List<MirrorLeg> asked = targets(set, mended, wanted);
     boolean salvages =
         !asked.isEmpty() && asked.stream().allMatch(leg -> canRecordBadBlocks(leg, range));
     if (salvages) {
@@ -354,10 +379,10 @@ public final class RangeCopy {
     if (lost.isEmpty() && expected.contradicts(range.startBytes(), buffer)) {
       return Result.SUSPECT;
     }
-    List<LegIo.Failure> failures = new ArrayList<>();
+    List<ParallelMemberIo.Failure> failures = new ArrayList<>();
     BadBlockLog readable = BadBlockLog.of(range).without(lost);
     Map<Member, BadBlockLog> overwritten;
-    List<Leg> targets;
+    List<MirrorLeg> targets;
     gate.enter();
     try {
       if (members.current() != set) {
@@ -381,7 +406,7 @@ public final class RangeCopy {
     if (completeCopy(failures, overwritten) != Result.DONE) {
       return Result.CHANGED;
     }
-    for (Leg leg : targets) {
+    for (MirrorLeg leg : targets) {
       if (leg.isInSync() && !leg.member().isFullyLogged(lost)) {
         throw new DeviceException(IoFailure.MEDIUM, "no member can read sectors " + lost.ranges());
       }
@@ -393,7 +418,7 @@ public final class RangeCopy {
    * Returns whether the member's bad-block log already marks this range, or can do so while the
    * member is being rebuilt.
    */
-  private boolean canRecordBadBlocks(Leg leg, SectorRange range) {
+  private boolean canRecordBadBlocks(MirrorLeg leg, SectorRange range) {
     Member member = leg.member();
     return (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()))
         && canLog(member);
@@ -401,16 +426,17 @@ public final class RangeCopy {
 
   private boolean canLog(Member member) {
     Superblock own = member.superblock();
-    return own.has(Feature.CLUSTERED)
+    return own.has(SuperblockFeature.CLUSTERED)
         ? member.allowLog(areas.slotArea(own))
         : member.logsMissingData();
   }
 
-  private static boolean isAlone(MemberSet set, Leg leg) {
+  private static boolean isAlone(MemberSet set, MirrorLeg leg) {
     return leg.isInSync() && set.inSync().size() == 1;
   }
 
-  private List<Leg> targets(MemberSet set, @Nullable Leg source, Predicate<Leg> wanted) {
+  private List<MirrorLeg> targets(
+      MemberSet set, @Nullable MirrorLeg source, Predicate<MirrorLeg> wanted) {
     return set.receiving().stream()
         .filter(leg -> source == null || leg.member() != source.member())
         .filter(wanted)
@@ -419,10 +445,11 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns the member that serves reads of the range, among the members that hold the whole range. Members without a late write in the range are preferred.
+   * Returns the member that serves reads of the range, among the members that hold the whole range.
+   * Members without a late write in the range are preferred.
    */
-  private Optional<Leg> source(MemberSet set, SectorRange range) {
-    Predicate<Leg> whole =
+  private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
+    Predicate<MirrorLeg> whole =
         leg ->
             !members.isCondemned(leg.member())
                 && leg.member().isGood(range.startBytes(), range.lengthBytes());
@@ -430,35 +457,39 @@ public final class RangeCopy {
         .or(() -> reader(set, range, whole));
   }
 
-  private Optional<Leg> reader(MemberSet set, SectorRange range, Predicate<Leg> usable) {
-    return policy.choose(set, range.startBytes() / ReadSelection.UNIT_BYTES, false, usable);
+  private Optional<MirrorLeg> reader(
+      MemberSet set, SectorRange range, Predicate<MirrorLeg> usable) {
+    return policy.choose(set, range.startBytes() / ReadBalancingStrategy.UNIT_BYTES, false, usable);
   }
 
-  private static void zero(Leg leg, SectorRange range) throws IOException {
+  private static void zero(MirrorLeg leg, SectorRange range) throws IOException {
     leg.member().writeZeroes(range.startBytes(), range.lengthBytes(), WriteOption.NONE);
   }
 
-  private List<LegIo.Failure> writeToTargets(
-      List<Leg> targets, SectorRange range, ByteBuffer data) {
+  private List<ParallelMemberIo.Failure> writeToTargets(
+      List<MirrorLeg> targets, SectorRange range, ByteBuffer data) {
     return targets.isEmpty()
         ? List.of()
-        : LegIo.run(
+        : ParallelMemberIo.run(
             targets,
             leg -> leg.member().write(range.startBytes(), data.duplicate(), WriteOption.NONE),
             io);
   }
 
   /**
-   * The ranges, by member, in which a late write of this node may have overwritten newer data. A late write is a write that completed after the node's lease had expired. The first copy of such a range uses a member without a late write as its source, if there is such a member. Later copies use the member that serves reads, as on every other node (invariant I10).
+   * The ranges, by member, in which a late write of this node may have overwritten newer data. A
+   * late write is a write that completed after the node's lease had expired. The first copy of such
+   * a range uses a member without a late write as its source, if there is such a member. Later
+   * copies use the member that serves reads, as on every other node (invariant I10).
    *
    * <p>Threading: the same as for {@link RangeCopy}.
    */
   private static final class LateWriteRanges {
     private final Map<UUID, BadBlockLog> byMember = new HashMap<>();
 
-    LateWriteRanges(Optional<LateEffects> effects) {
+    LateWriteRanges(Optional<PostLeaseWriteImpact> effects) {
       effects
-          .filter(LateEffects::takenOver)
+          .filter(PostLeaseWriteImpact::takenOver)
           .ifPresent(late ->
               late.data()
                   .asMap()

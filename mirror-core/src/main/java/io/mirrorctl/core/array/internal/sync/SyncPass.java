@@ -4,16 +4,16 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.SyncWork;
-import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
@@ -31,9 +31,9 @@ import java.util.OptionalLong;
  * <p>Threading: one thread.
  */
 public final class SyncPass {
-  private final MemberWrites writes;
+  private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
-  private final SyncGate syncGate;
+  private final SyncThreadGate syncGate;
   private final MemberChanges members;
   private final RangeCopy copy;
   private final ArrayChecksums checksums;
@@ -42,20 +42,19 @@ public final class SyncPass {
   private final MemberSet set;
   private final long losses;
   private final long deaths;
-  private final List<Leg> rebuilding;
+  private final List<MirrorLeg> rebuilding;
   private final long rebuildFrom;
   private final long sizeSectors;
   private final BitmapGeometry geometry;
   private long openChunk = -1;
   private boolean openNeeded;
 
-  /**
-   * Whether the chunk that is being copied is also copied between the in-sync members.
-   */
+  /** Whether the chunk that is being copied is also copied between the in-sync members. */
   private boolean openEqualized;
 
   /**
-   * Whether the checksums of the chunk that is being copied become invalid when the copy is complete.
+   * Whether the checksums of the chunk that is being copied become invalid when the copy is
+   * complete.
    */
   private boolean openUntracked;
 
@@ -75,10 +74,10 @@ public final class SyncPass {
    * @param deaths the count of node deaths, read before the set of members
    */
   public SyncPass(
-      LargestSector unit,
+      MaxMemberSectorSize unit,
       MemberChanges members,
-      SyncGate syncGate,
-      MemberWrites writes,
+      SyncThreadGate syncGate,
+      MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
       RangeCopy copy,
@@ -123,7 +122,9 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the next range at or after {@code from} that has to be copied. The range lies within one read unit and one chunk, and is widened to whole sectors of the members. This method also records in the bitmap that the chunks before the range are finished.
+   * Returns the next range at or after {@code from} that has to be copied. The range lies within
+   * one read unit and one chunk, and is widened to whole sectors of the members. This method also
+   * records in the bitmap that the chunks before the range are finished.
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
@@ -155,7 +156,7 @@ public final class SyncPass {
   }
 
   private long endOfRange(long at) {
-    long readUnit = ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long readUnit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
     long chunkEnd = geometry.chunkRange(at / geometry.chunkSectors()).end();
     return Math.min((at / readUnit + 1) * readUnit, chunkEnd);
   }
@@ -166,7 +167,9 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the first contiguous sectors at or after {@code from} that are currently known to need copying. The requested length is rounded up to the end of a range that {@link #next} would return. The result is shorter if fewer sectors need copying.
+   * Returns the first contiguous sectors at or after {@code from} that are currently known to need
+   * copying. The requested length is rounded up to the end of a range that {@link #next} would
+   * return. The result is shorter if fewer sectors need copying.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long start = firstAhead(from);
@@ -203,7 +206,8 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the first sector at or after the given position that has to be copied, or -1 if there is none. The current chunk is assumed to be clean.
+   * Returns the first sector at or after the given position that has to be copied, or -1 if there
+   * is none. The current chunk is assumed to be clean.
    */
   private long firstWanted(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
@@ -241,10 +245,13 @@ public final class SyncPass {
   }
 
   /**
-   * Reconciles the sectors that lie outside the current chunk but share checksum pages with that chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums of those sectors. A shared array skips this step, because the resync window does not cover those sectors, and only reports any mismatches later.
+   * Reconciles the sectors that lie outside the current chunk but share checksum pages with that
+   * chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums
+   * of those sectors. A shared array skips this step, because the resync window does not cover
+   * those sectors, and only reports any mismatches later.
    */
   private void reconcileRestOfPages() throws IOException {
-    ActiveChecksums kept = checksums.kept().orElse(null);
+    ChecksumComponents kept = checksums.kept().orElse(null);
     if (kept == null || cluster.isShared()) {
       return;
     }
@@ -266,7 +273,8 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether the set has the same members in the same states as when the pass began. A member that has lost writes counts as changed, even if its state has the same name.
+   * Returns whether the set has the same members in the same states as when the pass began. A
+   * member that has lost writes counts as changed, even if its state has the same name.
    */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
@@ -289,7 +297,9 @@ public final class SyncPass {
   }
 
   /**
-   * Records on disk that everything below the given sector has been copied. The position must not be the end of the array, because a member with that recovery offset counts as in sync after a crash.
+   * Records on disk that everything below the given sector has been copied. The position must not
+   * be the end of the array, because a member with that recovery offset counts as in sync after a
+   * crash.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -302,7 +312,7 @@ public final class SyncPass {
 
   private MemberSet withOffsets(MemberSet now, long position) {
     MemberSet next = now;
-    for (Leg leg : rebuilding) {
+    for (MirrorLeg leg : rebuilding) {
       if (now.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
           && r.recoveryOffset() < position) {
         next =
@@ -315,7 +325,9 @@ public final class SyncPass {
   }
 
   /**
-   * Copies the next checksum pages to the members that are being rebuilt. The checksums are copied after the data.
+   * Copies the next checksum pages to the members that are being rebuilt. The checksums are copied
+   * after the data.
+   *
    * @return whether more pages remain, in which case {@link #finish} has to wait
    */
   public boolean copyChecksums() throws IOException {
@@ -342,7 +354,7 @@ public final class SyncPass {
 
   private boolean activateIfDone() throws IOException {
     writes.flushReceivers();
-    List<Member> filled = set.recovering().stream().map(Leg::member).toList();
+    List<Member> filled = set.recovering().stream().map(MirrorLeg::member).toList();
     if (filled.isEmpty()) {
       return bitmap.neededChunks() == 0;
     }
@@ -356,9 +368,7 @@ public final class SyncPass {
     return activated[0];
   }
 
-  /**
-   * Ends the pass early. The chunk that was being copied still needs a resync.
-   */
+  /** Ends the pass early. The chunk that was being copied still needs a resync. */
   public void abort() {
     closeChunk(false);
     syncGate.release();
@@ -366,6 +376,7 @@ public final class SyncPass {
 
   /**
    * Skips the rest of the current chunk, which still needs a resync.
+   *
    * @return the first sector after the chunk
    */
   public long skipChunk() {
@@ -383,7 +394,7 @@ public final class SyncPass {
     members.change(now -> {
       var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
       MemberSet next = now;
-      for (Leg leg : now.recovering()) {
+      for (MirrorLeg leg : now.recovering()) {
         next = next.with(leg.member(), l -> l.with(stopped));
       }
       return next;
@@ -409,8 +420,8 @@ public final class SyncPass {
   }
 
   private static MemberSet activate(MemberSet now, List<Member> filled) {
-    List<Leg> legs = new ArrayList<>();
-    for (Leg leg : now.legs()) {
+    List<MirrorLeg> legs = new ArrayList<>();
+    for (MirrorLeg leg : now.legs()) {
       boolean done = leg.isRecovering() && filled.contains(leg.member());
       legs.add(
           isReplaced(leg, now, filled)
@@ -421,9 +432,11 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member need not be in sync, because it may have lost writes in the meantime and may itself be under rebuild.
+   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member
+   * need not be in sync, because it may have lost writes in the meantime and may itself be under
+   * rebuild.
    */
-  private static boolean isReplaced(Leg leg, MemberSet now, List<Member> filled) {
+  private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
     return leg.receives()
         && now.legs().stream()
             .anyMatch(other ->
@@ -434,7 +447,7 @@ public final class SyncPass {
                     && r.replacement());
   }
 
-  private static MemberState.Recovering recoveryOf(Leg leg) {
+  private static MemberState.Recovering recoveryOf(MirrorLeg leg) {
     return (MemberState.Recovering) leg.state();
   }
 }

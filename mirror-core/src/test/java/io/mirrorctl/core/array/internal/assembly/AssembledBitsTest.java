@@ -34,9 +34,9 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SlotImage;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -74,7 +74,7 @@ class AssembledBitsTest {
     disk.corrupt(at, page);
   }
 
-  private static SlotImage slot(SimDisk disk, int slot) throws IOException {
+  private static BitmapSlotImage slot(SimDisk disk, int slot) throws IOException {
     return MemberMetadata.read(disk).readSlot(disk, slot);
   }
 
@@ -272,7 +272,7 @@ class AssembledBitsTest {
   @Test
   void bitsOfARebuildingMemberAreIgnored() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
-    rewrite(disks.get(1), s -> s.with(Feature.RECOVERY_OFFSET).recoveryOffset(1024));
+    rewrite(disks.get(1), s -> s.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(1024));
     setBit(disks.get(1), 0, 77);
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withReadOnly(true), disks)) {
       assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.Recovering.class);

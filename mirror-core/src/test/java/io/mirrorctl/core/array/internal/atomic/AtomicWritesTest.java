@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
@@ -110,7 +110,7 @@ class AtomicWritesTest {
             Thread.ofPlatform().daemon().start(reads.getFirst());
             int writeAndRead = 2;
             Awaitility.await()
-                .atMost(GiveUp.AFTER)
+                .atMost(TestTimeout.AFTER)
                 .until(() ->
                     ArrayInternals.of(array).ranges().size() == writeAndRead
                         || reads.getFirst().isDone());
@@ -259,7 +259,7 @@ class AtomicWritesTest {
                 }));
             Thread other = Thread.ofPlatform().daemon().start(growing.getFirst());
             Awaitility.await()
-                .atMost(GiveUp.AFTER)
+                .atMost(TestTimeout.AFTER)
                 .until(
                     () -> other.getState() == Thread.State.WAITING || growing.getFirst().isDone());
           }

@@ -25,13 +25,13 @@ import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.DiskImage;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
-import io.mirrorctl.core.array.SharedRig;
-import io.mirrorctl.core.array.internal.io.CountedWrite;
-import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.io.BitmapTrackedWrite;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -104,9 +104,10 @@ class ChecksumSchedulesTest {
             assertTrueOnDisks(disks);
             ArrayInternals.of(array).checksums().kept().orElseThrow().table().note(values);
           };
-      var account = new CountedWrite.Account(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
-      CountedWrite write =
-          CountedWrite.start(blocks(0, 1), lateNote, ArrayInternals.of(array).bitmap(), account);
+      var account = new BitmapTrackedWrite.Account(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
+      BitmapTrackedWrite write =
+          BitmapTrackedWrite.start(
+              blocks(0, 1), lateNote, ArrayInternals.of(array).bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
       write.done();
       assertNoneIsCalledWrong(array);
@@ -139,7 +140,7 @@ class ChecksumSchedulesTest {
         () -> {
           if (written.incrementAndGet() == disks.size()) {
             reader.start();
-            SharedRig.awaitThat(
+            ClusteredArrayRig.awaitThat(
                 "the read has ended or waits", () -> reader.getState() != Thread.State.RUNNABLE);
           }
         };
@@ -202,7 +203,8 @@ class ChecksumSchedulesTest {
       store(array);
       assertThat(lost).isTrue();
       assertTrueOnDisks(disks);
-      if (ArrayInternals.of(array).members().current().legs().stream().anyMatch(Leg::isFaulty)) {
+      if (ArrayInternals.of(array).members().current().legs().stream()
+          .anyMatch(MirrorLeg::isFaulty)) {
         array.members().reAdd("disk1");
       }
       CrashBench.copyAll(array);

@@ -13,7 +13,7 @@ import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumRig;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.util.List;
@@ -48,7 +48,7 @@ class LostChecksumsTest {
   void theRemovalOfTheBitmapIsReportedOnce() throws IOException {
     List<SimDisk> disks = ChecksumRig.covered(2);
     for (SimDisk disk : disks) {
-      rewrite(disk, s -> s.without(Feature.BITMAP_OFFSET).utime(LINUX_UTIME));
+      rewrite(disk, s -> s.without(SuperblockFeature.BITMAP_OFFSET).utime(LINUX_UTIME));
     }
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(mirror.array().notices())

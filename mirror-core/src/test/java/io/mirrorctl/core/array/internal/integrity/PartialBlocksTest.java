@@ -29,7 +29,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Tests blocks whose checksum cannot be computed from a write alone, on an array that is not shared.
+ * Tests blocks whose checksum cannot be computed from a write alone, on an array that is not
+ * shared.
  */
 @ExtendWith(SuppressLogging.class)
 class PartialBlocksTest {

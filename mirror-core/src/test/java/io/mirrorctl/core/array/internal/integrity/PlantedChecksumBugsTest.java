@@ -40,8 +40,8 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C1",
-                "marks go out after the flush",
-                "array/internal/metadata/SlotStorage",
+                "checksum marks are written after the flush instead of before it",
+                "array/internal/metadata/BitmapSlotStorage",
                 "beforeFlush.run(); writes.flushReceivers();",
                 "writes.flushReceivers(); beforeFlush.run();"),
             "internal.integrity.ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
@@ -49,7 +49,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C2",
-                "a needed chunk marks only pages that were noted",
+                "a resync does not invalidate the checksums of a dirty chunk",
                 "array/internal/sync/SyncPass",
                 "checksums.forget(geometry.chunkRange(chunk));",
                 ""),
@@ -58,8 +58,8 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C3",
-                "the note is made after the write is counted out",
-                "array/internal/io/CountedWrite",
+                "a write is marked complete in the bitmap before its checksum is recorded",
+                "array/internal/io/BitmapTrackedWrite",
                 "note.run();",
                 "end(true); note.run();"),
             "internal.integrity.ChecksumSchedulesTest#sweepsThatComeBeforeTheNoteOfAWriteLeaveItsBit",
@@ -67,7 +67,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C4",
-                "a mark goes though a note has come since",
+                "a checksum mark is cleared although its page has changed again",
                 "checksum/ChecksumTable",
                 "&& draft.from.changes() == draft.changes",
                 ""),
@@ -76,7 +76,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C5",
-                "a mark goes without a flush of its page",
+                "a checksum mark is cleared before its page is flushed",
                 "array/internal/integrity/ChecksumWriter",
                 "writes.flushReceivers(); if (mayStore()",
                 "if (mayStore()"),
@@ -85,7 +85,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C6",
-                "pages are made and written while a role is vacant",
+                "checksum pages are computed and stored while the array is degraded",
                 "array/internal/integrity/ChecksumWriter",
                 "&& slotStorage.clearableAtEvents().isPresent()",
                 ""),
@@ -94,7 +94,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C7",
-                "a page is put together from one member's copy",
+                "a checksum page is built from only one member's copy",
                 "array/internal/integrity/ChecksumStorage",
                 ".limit(areEqual ? 1 : copies.size())",
                 ".limit(1)"),
@@ -103,7 +103,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C8",
-                "a part of a block leaves the old value",
+                "a partial write to a block keeps the old checksum",
                 "checksum/ChecksumTable",
                 "own.invalidate(index, index + 1);",
                 ""),
@@ -112,7 +112,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C11",
-                "the sign comes back without all marks",
+                "checksums are re-enabled without invalidating the old pages",
                 "array/internal/integrity/ArrayChecksums",
                 "on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));",
                 "on.keeper().load(cluster.slot());"),
@@ -121,18 +121,20 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                     "C12",
-                    "a mismatch is judged without the range",
-                    "array/internal/integrity/ChecksumRequests",
+                    "a mismatch is evaluated without holding the range lock",
+                    "array/internal/integrity/ChecksumIoInterceptor",
                     "rangeHeld ? null : ranges.acquire(blocks)",
                     "offset >= 0 ? null : ranges.acquire(blocks)")
                 .with(
-                    "core/array/internal/integrity/ClientGuard", "!ranges.isFree(range)", "false"),
+                    "core/array/internal/integrity/ResyncConsistencyGuard",
+                    "!ranges.isFree(range)",
+                    "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
             ACCUSED),
         new Sought(
             bug(
                     "C13",
-                    "a disk filled from a wrong half makes that right",
+                    "a rebuild from a corrupt copy gives the corrupt data a valid checksum",
                     "checksum/ChecksumTable",
                     "before.get(block) == NONE &&",
                     "")
@@ -142,9 +144,9 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C16",
-                "a member that is filled gets no pages",
+                "a member that is being rebuilt receives no checksum pages",
                 "array/internal/integrity/ChecksumWriter",
-                "storage.writePages(first, pages, Leg::isRecovering);",
+                "storage.writePages(first, pages, MirrorLeg::isRecovering);",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aMemberThatReturnsGetsThePageThatItMissed",
             UNTRUE),
@@ -155,12 +157,12 @@ class PlantedChecksumBugsTest {
                 "array/internal/sync/RangeCopy",
                 "kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);",
                 "BlockChecksums.EMPTY;"),
-            "internal.integrity.WrongDataTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",
+            "internal.integrity.ChecksumMismatchTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",
             "expected"),
         new Sought(
             bug(
                 "C20",
-                "the sign on one member is enough",
+                "checksums are trusted although only one superblock has them enabled",
                 "array/internal/assembly/AssemblyPlan",
                 ".allMatch(place -> place.candidate().superblock().keepsChecksums());",
                 ".anyMatch(place -> place.candidate().superblock().keepsChecksums());"),
@@ -173,7 +175,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C9",
-                "a dead slot's marks are cleared, and not adopted",
+                "a dead node's checksum marks are cleared instead of adopted",
                 "array/internal/integrity/ArrayChecksums",
                 "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
                 "on.keeper().replace(List.of(slot));"),
@@ -182,8 +184,8 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C10",
-                "marks are read before bits, and once",
-                "array/internal/integrity/PeerWrites",
+                "another node's checksum marks are read before its bitmap",
+                "array/internal/integrity/PeerWrittenBlockFinder",
                 "bound.addAll(dirtyIn(slot, range)); bound.addAll(markedIn(slot, range));",
                 "bound.addAll(markedIn(slot, range)); bound.addAll(dirtyIn(slot, range));"),
             "internal.integrity.SharedChecksumsTest#aSweepBetweenTheReadsOfASlotHidesNoWrite",
@@ -191,7 +193,7 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C14",
-                "a node keeps notes past its turn",
+                "a node keeps its pending checksums after its maintenance turn ends",
                 "array/internal/integrity/ChecksumMaintenance",
                 "kept.table().forgetNotes();",
                 ""),
@@ -200,8 +202,8 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C15",
-                "a mismatch is judged beside a takeover",
-                "array/internal/integrity/PeerWrites",
+                "a mismatch is evaluated concurrently with a takeover",
+                "array/internal/integrity/PeerWrittenBlockFinder",
                 "cluster.exclusively(() -> collect(range, written));",
                 "collect(range, written);"),
             "internal.integrity.SharedChecksumsTest#aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite",
@@ -209,16 +211,16 @@ class PlantedChecksumBugsTest {
         new Sought(
             bug(
                 "C17",
-                "a member that is filled gets no marks",
+                "a member that is being rebuilt receives no checksum marks",
                 "array/internal/integrity/ChecksumWriter",
-                "storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);",
+                "storage.writeMarks(table.area(), slot, marks, MirrorLeg::isRecovering, false);",
                 ""),
             "internal.integrity.SharedChecksumsTest#aMemberThatIsFilledGetsTheMarksOfAllSlots",
             UNTRUE),
         new Sought(
             bug(
                 "C18",
-                "marks are not all written again after a change of members",
+                "checksum marks are not all rewritten after a member change",
                 "array/internal/integrity/ChecksumWriter",
                 "durable || !now.equals(marksWritten);",
                 "durable;"),

@@ -23,7 +23,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source1: a resync ignores the last known checksum",
-                "core/array/internal/integrity/SourceChoice",
+                "core/array/internal/integrity/RepairSourceSelector",
                 ".or(() -> matching(copies, lastKnown))",
                 ""),
             SIMULATION,
@@ -54,8 +54,8 @@ class PlantedRecoveryBugsTest {
             "I15"),
         new Sought(
             PlantedBug.of(
-                "source5: a read precedes the choice of the resync",
-                "core/array/internal/io/ArrayData",
+                "source5: a read is served before the resync has chosen the correct copy",
+                "core/array/internal/io/ArrayIoPath",
                 "guard.reconcile(offset, all);",
                 ""),
             SIMULATION,
@@ -71,7 +71,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
-                "core/array/internal/integrity/ClientGuard",
+                "core/array/internal/integrity/ResyncConsistencyGuard",
                 "if (kept.isPresent()) {",
                 "if (false) {"),
             SIMULATION,
@@ -87,15 +87,15 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source9: a majority is ignored",
-                "core/array/internal/integrity/SourceChoice",
+                "core/array/internal/integrity/RepairSourceSelector",
                 "return majority(copies)",
-                "return Optional.<Leg>empty()"),
+                "return Optional.<MirrorLeg>empty()"),
             "internal.integrity.RecoverySourceTest#aMajorityBeatsADiskThatLostAFlushedWrite",
             "I15"),
         new Sought(
             PlantedBug.of(
                 "source10: a takeover restores the old copy",
-                "core/array/internal/integrity/Reconciler",
+                "core/array/internal/integrity/MemberCopyReconciler",
                 "isShared || !equalizes",
                 "!equalizes"),
             "internal.integrity.RecoverySourceTest#aTakeoverKeepsTheCopyThatSurvivorsRead",
@@ -103,7 +103,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
-                "core/array/internal/integrity/ClientGuard",
+                "core/array/internal/integrity/ResyncConsistencyGuard",
                 "!ranges.isFree(range)",
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",
@@ -134,8 +134,8 @@ class PlantedRecoveryBugsTest {
             "both changes"),
         new Sought(
             PlantedBug.of(
-                "source15: one member is believed about a hole",
-                "core/array/internal/integrity/VerifiedExtents",
+                "source15: a hole is reported on the evidence of a single member",
+                "core/array/internal/integrity/VerifiedHoleReporter",
                 "isData || isConfirmed",
                 "true || isConfirmed"),
             "internal.integrity.RecoverySourceTest#onlyConfirmedHolesAreReported",

@@ -21,58 +21,58 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR1: the replies of other nodes are ignored",
-                "core/array/internal/integrity/PeerWrites",
+                "core/array/internal/integrity/PeerWrittenBlockFinder",
                 "rangesOf(first, reply)",
                 "List.<SectorRange>of()"),
-            "internal.integrity.SharedReadsTest#aWriteThatOneDiskLostIsNotUndone",
+            "internal.integrity.ClusteredReadVerifierTest#aWriteThatOneDiskLostIsNotUndone",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR2: a block becomes stale only after its write",
-                "core/array/internal/integrity/ChecksumRequests",
+                "core/array/internal/integrity/ChecksumIoInterceptor",
                 "kept.table().invalidate(range); return () -> {};",
                 "return () -> kept.table().invalidate(range);"),
-            "internal.integrity.SharedReadsTest#aWriteInFlightIsReportedAsWritten",
+            "internal.integrity.ClusteredReadVerifierTest#aWriteInFlightIsReportedAsWritten",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
-                "SR3: a dead node counts as having written nothing",
-                "core/array/internal/integrity/PeerWrites",
+                "SR3: a dead node is assumed to have written nothing",
+                "core/array/internal/integrity/PeerWrittenBlockFinder",
                 ".orElse(bound);",
                 ".orElse(List.of());"),
-            "internal.integrity.SharedReadsTest#aDeadWriterDoesNotCountAsHavingWrittenNothing",
+            "internal.integrity.ClusteredReadVerifierTest#aDeadWriterDoesNotCountAsHavingWrittenNothing",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
-                "SR4: a takeover leaves pages known",
+                "SR4: a takeover does not invalidate the dead node's marked checksum pages",
                 "core/array/internal/integrity/ChecksumWriter",
                 "table.forget(storage.readMarks(slot));",
                 "storage.readMarks(slot).stream().forEach(page -> table.rewrite(page, true));"),
-            "internal.integrity.SharedReadsTest#adoptedPagesAreUnknown",
+            "internal.integrity.ClusteredReadVerifierTest#adoptedPagesAreUnknown",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
-                "SR5: filling keeps the old value of differing copies",
+                "SR5: computing checksums keeps the old value for a block whose copies differ",
                 "core/checksum/ChecksumTable",
                 "values.add(valueOf(block, own, newest));",
                 "values.add(valueOf(block, own, newest) == NONE ? newest.value(block) : valueOf(block, own, newest));"),
-            "internal.integrity.SharedReadsTest#fillingGivesDifferingCopiesNoValue",
+            "internal.integrity.ClusteredReadVerifierTest#fillingGivesDifferingCopiesNoValue",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
                 "SR6: the writer's own checksum is stored",
-                "core/array/internal/integrity/ChecksumRequests",
+                "core/array/internal/integrity/ChecksumIoInterceptor",
                 "marking(kept, SectorRange.coveringBytes(offset, data.remaining()))",
                 "noting(kept, BlockChecksums.of(offset, data))"),
-            "internal.integrity.SharedReadsTest#theChecksumOfAnEarlierWriterDoesNotDecide",
+            "internal.integrity.ClusteredReadVerifierTest#theChecksumOfAnEarlierWriterDoesNotDecide",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
-                "SR7: storing a page forgets a write that came meanwhile",
+                "SR7: storing a checksum page loses track of a concurrent write",
                 "core/checksum/ChecksumTable",
                 "own.nextStale(0) < 0 && draft.from.changes() == draft.changes",
                 "true"),
-            "internal.integrity.SharedReadsTest#aWriteWhileItsPageIsStoredStaysStale",
+            "internal.integrity.ClusteredReadVerifierTest#aWriteWhileItsPageIsStoredStaysStale",
             "the acknowledged write"),
         new Sought(
             PlantedBug.of(
@@ -85,22 +85,22 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR9: a comparison repairs without a window",
-                "core/array/internal/integrity/ChecksumRequests",
+                "core/array/internal/integrity/ChecksumIoInterceptor",
                 "resolveDisputed(kept, disputed.get(), offset, data);",
                 "kept.verifier().correct(disputed.get(), offset, data);"),
-            "internal.integrity.SharedReadsTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
+            "internal.integrity.ClusteredReadVerifierTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
             "writes were suspended"),
         new Sought(
             PlantedBug.of(
-                "SR10: copies that were read before the window are judged",
-                "core/array/internal/integrity/ChecksumRequests",
+                "SR10: copies that were read before the resync window opened are used for a repair",
+                "core/array/internal/integrity/ChecksumIoInterceptor",
                 "permit.announce(List.of(ClusterPort.Window.of(disputed)));",
-                "var early = kept.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); kept.verifier().mend(early, kept.verifier().judge(early));"),
-            "internal.integrity.SharedReadsTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",
+                "var early = kept.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); kept.verifier().repair(early, kept.verifier().evaluate(early));"),
+            "internal.integrity.ClusteredReadVerifierTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",
             "I14"),
         new Sought(
             PlantedBug.of(
-                "SR11: a node resumes before it marks its writes",
+                "SR11: a node resumes I/O before it enables checksum marks for its writes",
                 "core/array/internal/integrity/ArrayChecksums",
                 "on.coverage().markedByPeer(0); kept = Optional.of(on);",
                 ""),
@@ -108,7 +108,7 @@ class PlantedSharedReadBugsTest {
             "I13"),
         new Sought(
             PlantedBug.of(
-                "SR12: a grow copies the marks before I/O is held",
+                "SR12: a grow copies the checksum marks before I/O is suspended",
                 "core/array/internal/integrity/ArrayChecksums",
                 "move.copyPages();",
                 "move.copyPages(); move.resizing(members.current());"),
@@ -125,10 +125,10 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR14: an outdated hint takes a cluster lock",
-                "core/array/internal/integrity/SharedReads",
+                "core/array/internal/integrity/ClusteredReadVerifier",
                 "COMPARISONS = 2;",
                 "COMPARISONS = 0;"),
-            "internal.integrity.SharedReadsTest#anOutdatedHintCausesOneComparisonAndNoLock",
+            "internal.integrity.ClusteredReadVerifierTest#anOutdatedHintCausesOneComparisonAndNoLock",
             "locks taken"),
         new Sought(
             PlantedBug.of(
@@ -136,7 +136,7 @@ class PlantedSharedReadBugsTest {
                 "core/array/internal/integrity/ChecksumLookup",
                 "var _ = retainValid(range, valid);",
                 ""),
-            "internal.integrity.SharedReadsTest#bitsThatAThirdNodeHasAdoptedCountAsWritten",
+            "internal.integrity.ClusteredReadVerifierTest#bitsThatAThirdNodeHasAdoptedCountAsWritten",
             "the acknowledged write"));
   }
 

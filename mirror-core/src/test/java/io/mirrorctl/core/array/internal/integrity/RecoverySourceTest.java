@@ -11,9 +11,9 @@ import static io.mirrorctl.core.array.CrashBench.copyAll;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
@@ -59,7 +59,7 @@ class RecoverySourceTest {
 
     bench.assertEverywhere(0, 1);
     bench.assertEverywhere(1, 0);
-    List<DiscardedCopies.Copy> saved = new ArrayList<>();
+    List<DiscardedDataArchiver.Copy> saved = new ArrayList<>();
     bench.array.damage().discarded().archiveTo(saved::add);
     assertThat(saved)
         .singleElement()
@@ -149,7 +149,7 @@ class RecoverySourceTest {
             () -> {
               Thread.ofPlatform().start(reading);
               await()
-                  .atMost(GiveUp.AFTER)
+                  .atMost(TestTimeout.AFTER)
                   .until(() ->
                       reading.isDone() || ArrayInternals.of(bench.array).ranges().size() == 2);
               returnedEarly.set(reading.isDone());

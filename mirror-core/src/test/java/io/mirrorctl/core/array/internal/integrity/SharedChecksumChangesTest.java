@@ -80,7 +80,8 @@ class SharedChecksumChangesTest {
   }
 
   /**
-   * Lets every node write data and compute checksums, and verifies the stored checksums after each step.
+   * Lets every node write data and compute checksums, and verifies the stored checksums after each
+   * step.
    */
   private void assertAllNodesMaintainChecksums() throws IOException {
     for (TestNode node : cluster.nodes()) {

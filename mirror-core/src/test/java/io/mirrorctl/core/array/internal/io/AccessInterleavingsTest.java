@@ -12,10 +12,10 @@ import io.mirrorctl.core.array.internal.membership.MemberChangesTest;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.schedule.DeterministicScheduler;
 import io.mirrorctl.core.schedule.Patch;
 import io.mirrorctl.core.schedule.Program;
-import io.mirrorctl.core.schedule.Schedules;
-import io.mirrorctl.core.schedule.Threads;
+import io.mirrorctl.core.schedule.ScheduleExplorer;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -37,12 +37,12 @@ class AccessInterleavingsTest {
 
   /** Two writers, and another node that copies the range that they write. */
   static final class WritersAndACopy implements Program {
-    private final SuspendList list = new SuspendList(true, Ticker.systemTicker());
+    private final SuspendedWriteRanges list = new SuspendedWriteRanges(true, Ticker.systemTicker());
     private boolean copying;
     private int writing;
 
     @Override
-    public void start(Threads threads) {
+    public void start(DeterministicScheduler threads) {
       threads.start("writer", () -> write(LEFT));
       threads.start("another writer", () -> write(ALL));
       threads.start(
@@ -51,7 +51,7 @@ class AccessInterleavingsTest {
             list.suspend(1, List.of(LEFT));
             copying = true;
             assertThat(writing).as("writes in the window when it is there").isZero();
-            Threads.point();
+            DeterministicScheduler.point();
             copying = false;
             list.suspend(1, List.of());
           });
@@ -63,7 +63,7 @@ class AccessInterleavingsTest {
       }
       writing++;
       assertThat(copying).as("a write begins in the window").isFalse();
-      Threads.point();
+      DeterministicScheduler.point();
       writing--;
       list.exit(range);
     }
@@ -71,14 +71,14 @@ class AccessInterleavingsTest {
 
   @Test
   void nobodyWritesWhereAnotherNodeCopies() {
-    assertThat(Schedules.of(WritersAndACopy.class).explore(3)).isGreaterThan(1000);
+    assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(3)).isGreaterThan(1000);
   }
 
   @Test
   @Tag("nightly")
   void andWithMorePreemptions() {
-    assertThat(Schedules.of(WritersAndACopy.class).explore(6)).isGreaterThan(20_000);
-    assertThat(Schedules.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
+    assertThat(ScheduleExplorer.of(WritersAndACopy.class).explore(6)).isGreaterThan(20_000);
+    assertThat(ScheduleExplorer.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
   }
 
   @Tag("slow")
@@ -86,10 +86,10 @@ class AccessInterleavingsTest {
   void aWriterThatChecksBeforeItIsCountedIsDetected() {
     var t6 =
         Patch.of(
-            SuspendList.class,
+            SuspendedWriteRanges.class,
             "      inFlight.add(range);",
             "      lock.unlock();\n      lock.lock();\n      inFlight.add(range);");
-    assertThatThrownBy(() -> Schedules.of(WritersAndACopy.class, t6).explore(3))
+    assertThatThrownBy(() -> ScheduleExplorer.of(WritersAndACopy.class, t6).explore(3))
         .hasStackTraceContaining("in the window");
   }
 
@@ -104,7 +104,7 @@ class AccessInterleavingsTest {
     private int inside;
 
     @Override
-    public void start(Threads threads) throws Exception {
+    public void start(DeterministicScheduler threads) throws Exception {
       RangeLock.Hold had = lock.acquire(QUARTER);
       threads.start("second", () -> use("second"));
       threads.start(
@@ -131,7 +131,7 @@ class AccessInterleavingsTest {
       try (RangeLock.Hold _ = lock.acquire(LEFT)) {
         served.add(name);
         assertThat(++inside).as("at once in one range").isEqualTo(1);
-        Threads.point();
+        DeterministicScheduler.point();
         inside--;
       }
     }
@@ -139,7 +139,7 @@ class AccessInterleavingsTest {
 
   @Test
   void aRangeIsGrantedExclusivelyInRequestOrder() {
-    assertThat(Schedules.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
+    assertThat(ScheduleExplorer.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
   }
 
   @Tag("slow")
@@ -151,7 +151,7 @@ class AccessInterleavingsTest {
             "        if (earlier.overlaps(mine)) {\n          mine.ahead++;",
             "        if (earlier.overlaps(mine) && earlier.ahead == 0) {\n"
                 + "          mine.ahead++;");
-    assertThatThrownBy(() -> Schedules.of(FourOfARangeLock.class, overtaking).explore(2))
+    assertThatThrownBy(() -> ScheduleExplorer.of(FourOfARangeLock.class, overtaking).explore(2))
         .hasStackTraceContaining("at once in one range");
   }
 
@@ -163,7 +163,7 @@ class AccessInterleavingsTest {
     private final Set<Member> written = new HashSet<>();
 
     @Override
-    public void start(Threads threads) {
+    public void start(DeterministicScheduler threads) {
       MemberSet set = MemberChangesTest.twoMembers();
       var gate = new IoGate(Ticker.systemTicker());
       var members =
@@ -174,9 +174,9 @@ class AccessInterleavingsTest {
               false,
               env(_ -> {})); // The write must wait for the other node's change.
       members.commits().writeBy(new MemberChangesTest.Superblocks());
-      var suspended = new SuspendList(true, Ticker.systemTicker());
+      var suspended = new SuspendedWriteRanges(true, Ticker.systemTicker());
       var writes =
-          new MemberWrites(
+          new MemberWriteDispatcher(
               new MemberWrite.Context(members, gate, suspended, env(Runnable::run)), _ -> {});
       threads.start(
           "write",
@@ -210,8 +210,8 @@ class AccessInterleavingsTest {
         Patch.of(
             MemberWrite.class,
             "    gate.exit();\n  }\n",
-            "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
-    assertThat(Schedules.of(WriteBesideAnInterruptedChange.class, late).explore(2))
+            "    gate.exit();\n    io.mirrorctl.core.schedule.DeterministicScheduler.point();\n  }\n");
+    assertThat(ScheduleExplorer.of(WriteBesideAnInterruptedChange.class, late).explore(2))
         .isGreaterThan(80);
   }
 }

@@ -7,10 +7,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.StartingDisk;
+import io.mirrorctl.core.array.AsyncBatchDisk;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLease;
@@ -56,7 +56,7 @@ class ClientLeaseTest {
         disk -> disk.features(EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES)));
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     mirror =
-        ArrayRig.assemble(disks.stream().map(disk -> new StartingDisk(disk, threads)).toList());
+        ArrayRig.assemble(disks.stream().map(disk -> new AsyncBatchDisk(disk, threads)).toList());
     ArrayRig.write(mirror, 0, 1, 4 * BLOCK);
   }
 
@@ -118,9 +118,9 @@ class ClientLeaseTest {
     CompletableFuture<Void> newer = begin(device -> device.write(BLOCK, filled(3, BLOCK)));
     go.countDown();
 
-    first.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-    newer.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-    assertThatThrownBy(() -> waits.get(GiveUp.SECONDS, TimeUnit.SECONDS))
+    first.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+    newer.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+    assertThatThrownBy(() -> waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .rootCause()
         .isInstanceOf(ClientLease.ExpiredException.class);
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(3, BLOCK));

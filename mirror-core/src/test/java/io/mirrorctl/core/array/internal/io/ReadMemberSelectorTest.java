@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.io;
 
-import static io.mirrorctl.core.array.SharedRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayInternals;

@@ -9,8 +9,8 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.AsyncBatchDisk;
 import io.mirrorctl.core.array.ReadPolicy;
-import io.mirrorctl.core.array.StartingDisk;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.Transfer;
@@ -105,7 +105,7 @@ class ReadPolicyTest {
 
   /** Returns an offset that is read from the second disk while it is not being written. */
   private long placeOfSecond(LocalMirror mirror) throws IOException {
-    for (long at = 0; at < mirror.sizeBytes(); at += ReadSelection.UNIT_BYTES) {
+    for (long at = 0; at < mirror.sizeBytes(); at += ReadBalancingStrategy.UNIT_BYTES) {
       if (readerOf(mirror, disks, at).equals(disks.get(1))) {
         return at;
       }
@@ -177,8 +177,8 @@ class ReadPolicyTest {
   @ParameterizedTest(name = "started without a thread: {0}")
   @ValueSource(booleans = {false, true})
   void whatWasReadWhileAWriteBeganIsReadAgain(boolean starts) throws Exception {
-    List<StartingDisk> starting =
-        disks.stream().map(disk -> new StartingDisk(disk, THREADS)).toList();
+    List<AsyncBatchDisk> starting =
+        disks.stream().map(disk -> new AsyncBatchDisk(disk, THREADS)).toList();
     try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT, starting);
         AutoCloseable _ = this::open) {
       long place = placeOfSecond(mirror);

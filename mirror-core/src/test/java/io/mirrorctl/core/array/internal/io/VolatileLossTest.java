@@ -13,10 +13,10 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.RestartingDisk;
-import io.mirrorctl.core.array.SharedRig;
-import io.mirrorctl.core.block.LostWrites;
+import io.mirrorctl.core.block.LostWriteReporter;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -173,8 +173,8 @@ class VolatileLossTest {
           .disk()
           .hook(operation -> {
             if (operation.kind() == SimOperation.Kind.FLUSH && !begun.getAndSet(true)) {
-              another.set(SharedRig.start(mirror::flush));
-              SharedRig.end(another.get());
+              another.set(ClusteredArrayRig.start(mirror::flush));
+              ClusteredArrayRig.end(another.get());
             }
           });
       assertThatThrownBy(mirror::flush).hasMessageContaining("may be lost");
@@ -200,15 +200,15 @@ class VolatileLossTest {
   void everyUserIsNotifiedOnceThatTheLastMemberLostWrites() throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     try (LocalMirror mirror = assemble(disks)) {
-      var one = new LostWrites(mirror.device());
-      var other = new LostWrites(mirror.device());
+      var one = new LostWriteReporter(mirror.device());
+      var other = new LostWriteReporter(mirror.device());
       mirror.array().members().fail("disk0");
       write(mirror, 0, 1, 4096);
       disks.get(1).restart();
-      for (LostWrites user : List.of(one, other)) {
+      for (LostWriteReporter user : List.of(one, other)) {
         assertThatThrownBy(user::flush).hasMessageContaining("may be lost");
       }
-      for (LostWrites user : List.of(one, other, new LostWrites(mirror.device()))) {
+      for (LostWriteReporter user : List.of(one, other, new LostWriteReporter(mirror.device()))) {
         user.flush();
       }
     }

@@ -31,9 +31,9 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -161,7 +161,7 @@ class DiskManagementTest {
       mirror.array().members().replace("disk1", fresh, false);
       Awaitility.await().until(() -> superblock(fresh).recoveryOffset() > 2048);
       long offset = superblock(fresh).recoveryOffset();
-      assertThat(superblock(fresh).has(Feature.REPLACEMENT)).isTrue();
+      assertThat(superblock(fresh).has(SuperblockFeature.REPLACEMENT)).isTrue();
       List<SimDisk> all = new ArrayList<>(disks);
       all.add(fresh);
       if (crash) {
@@ -221,7 +221,7 @@ class DiskManagementTest {
       fresh.hook(operation -> {
         if (operation.kind() == SimOperation.Kind.FLUSH) {
           Superblock superblock = superblock(fresh);
-          if (superblock.has(Feature.RECOVERY_OFFSET)) {
+          if (superblock.has(SuperblockFeature.RECOVERY_OFFSET)) {
             offsets.add(superblock.recoveryOffset());
           }
         }
@@ -354,7 +354,7 @@ class DiskManagementTest {
       mirror.array().members().fail("disk1");
       mirror.array().members().remove("disk1");
       SimDisk back = disks.get(1).reopen();
-      rewrite(back, s -> s.without(Feature.BITMAP_OFFSET).bitmapOffset(0));
+      rewrite(back, s -> s.without(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(0));
       mirror.array().members().reAdd(back);
       awaitInSync(mirror);
       write(mirror, 0, 1, 4096);

@@ -3,14 +3,14 @@ package io.mirrorctl.core.array.internal.management;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.ReAddRig;
-import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
@@ -36,11 +36,12 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /**
- * Tests which data is copied to a returning disk, and when the disk's contents are protected instead.
+ * Tests which data is copied to a returning disk, and when the disk's contents are protected
+ * instead.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ReAddContentsTest {
-  private static final int CHUNK = SharedRig.CHUNK;
+  private static final int CHUNK = ClusteredArrayRig.CHUNK;
   private static final long CHECKPOINT = 8L * CHUNK / 512;
 
   /** Returns the chunks below the checkpoint that were copied. */
@@ -97,13 +98,13 @@ class ReAddContentsTest {
 
       assertThat(ArrayRig.superblock(disks.get(1)).recoveryOffset()).as("for Linux md").isZero();
       assertThat(rebuild(array, Long.MAX_VALUE)).contains(3L).hasSize(copied);
-      SharedRig.assertEqual(disks);
+      ClusteredArrayRig.assertEqual(disks);
     }
   }
 
   @Test
   void anotherNodeResumesTheRebuild() throws Exception {
-    List<SimDisk> disks = SharedRig.clustered(2);
+    List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     try (var cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
@@ -112,13 +113,13 @@ class ReAddContentsTest {
       one.array().members().reAdd(disks.get(1).name());
 
       assertThat(rebuild(two.array(), Long.MAX_VALUE)).containsExactly(3L);
-      SharedRig.assertEqual(disks);
+      ClusteredArrayRig.assertEqual(disks);
     }
   }
 
   @Test
   void aVacantSlotDoesNotMakeADiskLookLikeASnapshot() throws Exception {
-    List<SimDisk> disks = SharedRig.clustered(2);
+    List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     String disk = disks.get(1).name();
     try (var cluster = new InProcessTestCluster(disks)) {
       MirrorArray array = cluster.joinIdle().array();
@@ -133,7 +134,7 @@ class ReAddContentsTest {
         array.members().reAdd(disk);
         assertThat(rebuild(array, Long.MAX_VALUE)).as("copied chunks").containsExactly(3L);
       }
-      SharedRig.assertEqual(disks);
+      ClusteredArrayRig.assertEqual(disks);
     }
   }
 
@@ -152,7 +153,7 @@ class ReAddContentsTest {
       array.members().reAdd(disk.name());
 
       assertThat(rebuild(array, Long.MAX_VALUE)).as("copied chunks").containsExactly(1L, 3L);
-      SharedRig.assertEqual(disks);
+      ClusteredArrayRig.assertEqual(disks);
     }
   }
 
@@ -173,7 +174,7 @@ class ReAddContentsTest {
 
       new ReAddRig().start(array);
 
-      SharedRig.awaitThat(
+      ClusteredArrayRig.awaitThat(
           "a decision",
           () ->
               disk.count(SimOperation.Kind.WRITE) > writes
@@ -185,7 +186,7 @@ class ReAddContentsTest {
 
   @Test
   void anUnpluggedMemberOfASharedArrayNamesTheCommandsThatItNeeds() throws Exception {
-    List<SimDisk> disks = SharedRig.clustered(2);
+    List<SimDisk> disks = ClusteredArrayRig.clustered(2);
     var unplugged = new AtomicBoolean();
     InProcessTestCluster.Wire wire =
         (disk, _) ->
@@ -203,7 +204,7 @@ class ReAddContentsTest {
       write(array, 1, 1);
 
       new ReAddRig().start(array);
-      SharedRig.awaitThat("a decision", () -> !array.reAdd().status().isEmpty());
+      ClusteredArrayRig.awaitThat("a decision", () -> !array.reAdd().status().isEmpty());
 
       assertThat(array.reAdd().status().getFirst().reason())
           .contains("unplugged", "mirrorctl remove", "mirrorctl re-add");

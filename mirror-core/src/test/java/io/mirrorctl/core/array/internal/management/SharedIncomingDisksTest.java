@@ -1,13 +1,13 @@
 package io.mirrorctl.core.array.internal.management;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.assertState;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.dieAt;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertState;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.dieAt;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.assertNotThere;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.disk;
 import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.members;
@@ -15,15 +15,15 @@ import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.superblock;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeDisk;
 import io.mirrorctl.core.array.RefusedByPeerException;
-import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -42,7 +42,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * Tests adding disks to an array that several nodes use, including the handling of disk
  * announcements.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedIncomingDisksTest {
   private static final int SUPERBLOCK = 4096;
 
@@ -122,7 +122,7 @@ class SharedIncomingDisksTest {
       SimDisk fresh = cluster.bring(disk("fresh"));
       dieAt(cluster, one, step);
       CompletableFuture<Void> adding = start(() -> one.add(fresh));
-      SharedRig.end(adding);
+      ClusteredArrayRig.end(adding);
       assertThat(one.isDead()).isTrue();
       cluster.steps((_, _) -> {});
       cluster.bury(one);
@@ -172,7 +172,7 @@ class SharedIncomingDisksTest {
       }
       List<CompletableFuture<Void>> adding =
           atOnce(nodes, node -> node.add(fresh.get(nodes.indexOf(node))));
-      adding.forEach(SharedRig::finish);
+      adding.forEach(ClusteredArrayRig::finish);
       fresh.forEach(disk -> assertState(cluster, disk, MemberState.Spare.class));
       assertThat(ArrayRig.superblock(fresh.get(0)).devNumber())
           .isNotEqualTo(ArrayRig.superblock(fresh.get(1)).devNumber());
@@ -193,7 +193,7 @@ class SharedIncomingDisksTest {
                   act.on(node);
                 }))
             .toList();
-    begun.forEach(SharedRig::end);
+    begun.forEach(ClusteredArrayRig::end);
     return begun;
   }
 
@@ -207,7 +207,7 @@ class SharedIncomingDisksTest {
       TestNode two = cluster.join();
       fresh = cluster.bring(disk("fresh"));
       dieAt(cluster, one, "asked 1");
-      SharedRig.end(start(() -> one.add(fresh)));
+      ClusteredArrayRig.end(start(() -> one.add(fresh)));
       cluster.bury(one);
       two.control().withdraw();
       assertThat(superblock(fresh))
@@ -309,7 +309,8 @@ class SharedIncomingDisksTest {
           one.die("killed before the disk was told");
         }
       });
-      SharedRig.end(start(() -> one.array().members().add(way, false, TestNode.NO_PATIENCE)));
+      ClusteredArrayRig.end(
+          start(() -> one.array().members().add(way, false, TestNode.NO_PATIENCE)));
       assertThat(one.isDead()).isTrue();
       cluster.bury(one);
       for (TestNode node : List.of(two, three)) {

@@ -13,8 +13,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayOptions;
@@ -46,7 +46,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** Tests members that neither respond nor return errors. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class HungDiskTest {
   private static final ArrayOptions PATIENT =
       ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
@@ -164,7 +164,7 @@ class HungDiskTest {
             return null;
           });
       await(stuck);
-      ArrayInternals.of(mirror.array()).silent().judge(device, "no answer");
+      ArrayInternals.of(mirror.array()).silent().evaluate(device, "no answer");
       assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());

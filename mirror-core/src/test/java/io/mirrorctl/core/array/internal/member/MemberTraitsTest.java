@@ -29,8 +29,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -77,7 +77,7 @@ class MemberTraitsTest {
       write(mirror, 69632, 9, 4096);
       assertThat(read(mirror, 69632, 512)).isEqualTo(bytes(9, 512));
     }
-    assertThat(superblock(after.reopen()).has(Feature.BAD_BLOCKS)).isFalse();
+    assertThat(superblock(after.reopen()).has(SuperblockFeature.BAD_BLOCKS)).isFalse();
   }
 
   @Test

@@ -9,11 +9,11 @@ import static io.mirrorctl.core.array.ArrayRig.write;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.StartingDisk;
+import io.mirrorctl.core.array.AsyncBatchDisk;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
@@ -38,7 +38,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * Tests that members read the data of a write from one shared copy, however late they process the
  * write.
  */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedWriteBufferTest {
   private static final int BLOCK = 4096;
 
@@ -78,7 +78,7 @@ class SharedWriteBufferTest {
     createArray(BitmapKind.INTERNAL, disks);
     List<BlockDevice> devices = new ArrayList<>();
     for (SimDisk disk : disks) {
-      devices.add(new StartingDisk(disk, Runnable::run));
+      devices.add(new AsyncBatchDisk(disk, Runnable::run));
     }
     SimDisk late = disks.get(which);
     var hung = new HungDisk(late);

@@ -5,14 +5,14 @@ import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -60,7 +60,8 @@ public class MemberChangesTest {
   private static MemberSet set(Member a, Member b) {
     return new MemberSet(
         ImmutableList.of(
-            new Leg(a, 0, new MemberState.InSync()), new Leg(b, 1, new MemberState.InSync())),
+            new MirrorLeg(a, 0, new MemberState.InSync()),
+            new MirrorLeg(b, 1, new MemberState.InSync())),
         2,
         1000,
         10);
@@ -93,27 +94,29 @@ public class MemberChangesTest {
     public void prepare(long events) {}
 
     @Override
-    public List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
+    public List<ParallelMemberIo.Failure> introduce(
+        MemberSet before, MemberSet next, Set<Member> incomplete) {
       return List.of();
     }
 
     @Override
-    public List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
+    public List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
       written.add(next);
       meanwhile.accept(next);
       return next.legs().stream()
           .filter(leg -> !leg.isFaulty() && failing.contains(leg.member()))
-          .map(leg -> new LegIo.Failure(leg, new DeviceException(IoFailure.MEDIUM, "planted")))
+          .map(leg ->
+              new ParallelMemberIo.Failure(leg, new DeviceException(IoFailure.MEDIUM, "planted")))
           .toList();
     }
 
     @Override
-    public List<LegIo.Failure> conclude(MemberSet set) {
+    public List<ParallelMemberIo.Failure> conclude(MemberSet set) {
       return List.of();
     }
 
     @Override
-    public boolean canRetry(LegIo.Failure last) {
+    public boolean canRetry(ParallelMemberIo.Failure last) {
       return false;
     }
 
@@ -132,7 +135,7 @@ public class MemberChangesTest {
         _ -> condemned.add(members.condemn(b, new MemberState.Faulty("an error")));
     members.change(failing(a));
     assertThat(condemned).containsExactly(false);
-    assertThat(members.current().inSync()).extracting(Leg::member).containsExactly(b);
+    assertThat(members.current().inSync()).extracting(MirrorLeg::member).containsExactly(b);
     assertThat(members.isUnsettled()).isFalse();
   }
 
@@ -144,7 +147,7 @@ public class MemberChangesTest {
         .isTrue();
     assertThat(members.condemn(b, new MemberState.Faulty("an error"))).isFalse();
     members.awaitSettled();
-    assertThat(members.current().inSync()).extracting(Leg::member).containsExactly(b);
+    assertThat(members.current().inSync()).extracting(MirrorLeg::member).containsExactly(b);
     assertThat(members.condemn(b, new MemberState.Faulty("an error"))).isFalse();
   }
 
@@ -159,11 +162,11 @@ public class MemberChangesTest {
 
   @Test
   void aFullRebuildStaysFullAfterALossThatIsReportedLate() throws Exception {
-    Leg before = members.current().find(a).orElseThrow();
+    MirrorLeg before = members.current().find(a).orElseThrow();
     members.change(
         set -> set.with(a, leg -> leg.with(new MemberState.Recovering(100, false, false))));
     var late = new DeviceException(IoFailure.VOLATILE_LOSS, "of a read while it was in sync");
-    members.condemn(new LegIo.Failure(before, late));
+    members.condemn(new ParallelMemberIo.Failure(before, late));
     members.awaitSettled();
     assertThat(members.current().find(a).orElseThrow().state())
         .isEqualTo(new MemberState.Recovering(0, false, false));
@@ -173,8 +176,8 @@ public class MemberChangesTest {
   @Test
   void equalEventCountsNeverDescribeDifferentSets() {
     superblocks.failing.add(spare);
-    assertThatThrownBy(
-            () -> members.change(set -> set.plus(new Leg(spare, -1, new MemberState.Spare()))))
+    assertThatThrownBy(() ->
+            members.change(set -> set.plus(new MirrorLeg(spare, -1, new MemberState.Spare()))))
         .isInstanceOf(IOException.class);
     assertThat(superblocks.written).extracting(MemberSet::events).containsExactly(11L, 12L);
     assertThat(superblocks.written.get(1).find(spare)).isEmpty();
@@ -204,7 +207,7 @@ public class MemberChangesTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void aLossForWhichThereWasNoThreadIsRecordedWhenThereIsOne() throws Exception {
     AtomicBoolean full = new AtomicBoolean(true);
     Env system = Env.system();
@@ -228,7 +231,7 @@ public class MemberChangesTest {
   }
 
   @Test
-  @Timeout(GiveUp.SECONDS)
+  @Timeout(TestTimeout.SECONDS)
   void aWaiterForOneLossAlsoWaitsForALossThatFollowsImmediately() throws Exception {
     Env system = Env.system();
     AtomicReference<Runnable> afterwards = new AtomicReference<>(() -> {});
@@ -239,12 +242,12 @@ public class MemberChangesTest {
         };
     MemberChanges three =
         members(
-            set(a, b).plus(new Leg(spare, 2, new MemberState.InSync())),
+            set(a, b).plus(new MirrorLeg(spare, 2, new MemberState.InSync())),
             new Env(system.ticker(), system.wallClock(), system.random(), io, system.timer()));
     three.condemnNumbers(Set.of(0));
     afterwards.set(() -> three.condemnNumbers(Set.of(1)));
     three.awaitSettled();
     assertThat(three.isUnsettled()).isFalse();
-    assertThat(three.current().inSync()).extracting(Leg::member).containsExactly(spare);
+    assertThat(three.current().inSync()).extracting(MirrorLeg::member).containsExactly(spare);
   }
 }

@@ -9,8 +9,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayException;
@@ -22,10 +22,10 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.OwnershipClaimArea;
+import io.mirrorctl.core.format.OwnershipClaimBlock;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -89,13 +89,13 @@ class OwnershipClaimsTest {
     }
   }
 
-  private static ClaimArea area(SimDisk disk) throws IOException {
+  private static OwnershipClaimArea area(SimDisk disk) throws IOException {
     return MemberMetadata.read(disk).claimArea().orElseThrow();
   }
 
-  private ClaimBlock claim(int disk, int slot) throws IOException {
+  private OwnershipClaimBlock claim(int disk, int slot) throws IOException {
     SimDisk device = disks.get(disk);
-    return ((ClaimReadResult.Valid) area(device).read(device).get(slot)).block();
+    return ((OwnershipClaimReadResult.Valid) area(device).read(device).get(slot)).block();
   }
 
   private long writes() {
@@ -129,7 +129,7 @@ class OwnershipClaimsTest {
   void theClaimIsDurableOnAllMembersBeforeAnythingElseIsWritten() throws IOException {
     var early = new AtomicBoolean();
     for (SimDisk disk : disks) {
-      ClaimArea area = area(disk);
+      OwnershipClaimArea area = area(disk);
       disk.hook(operation -> {
         boolean other =
             operation.kind() == SimOperation.Kind.WRITE && !operation.touches(area.range());
@@ -212,7 +212,7 @@ class OwnershipClaimsTest {
           .anySatisfy(notice -> assertThat(notice).contains("taken from node one"));
       host.resume();
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .until(() -> host.events.stream().anyMatch(ArrayEvent.Overruled.class::isInstance));
       int before = host.changes.get();
       assertThatThrownBy(() -> write(first, 0, 3, 4096))
@@ -232,7 +232,7 @@ class OwnershipClaimsTest {
   @Test
   void aMemberIsNotFailedBecauseItsClaimCannotBeWritten() throws IOException {
     var host = new Host(disks);
-    ClaimArea area = area(disks.get(1));
+    OwnershipClaimArea area = area(disks.get(1));
     host.ways
         .get(1)
         .hook(operation -> {
@@ -253,7 +253,7 @@ class OwnershipClaimsTest {
     try (LocalMirror _ = new Host(disks).assemble("one")) {
       long first = claim(1, 0).counter();
       await()
-          .atMost(GiveUp.AFTER)
+          .atMost(TestTimeout.AFTER)
           .untilAsserted(() -> assertThat(claim(1, 0).counter()).isGreaterThan(first + 1));
     }
   }

@@ -1,32 +1,32 @@
 package io.mirrorctl.core.array.internal.peer;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.assertState;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.awaitThat;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertState;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.DiskImage;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeDisk;
-import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
@@ -44,7 +44,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /** Tests adding disks to and removing disks from an array that several nodes use. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 public class SharedDisksTest {
   public static SimDisk disk(String name) {
     return new SimDisk(name, ArrayRig.DISK_BYTES);
@@ -92,17 +92,19 @@ public class SharedDisksTest {
       writer.write(0, 1, CHUNK);
       SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
       other.disk(1).leadsTo(copy);
-      Leg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
-      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.CheckLevel.CLOSE);
+      MirrorLeg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
+      ArrayInternals.of(other.array()).expected().check(leg, DiskIdentityMonitor.CheckLevel.CLOSE);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
       // The writer may be losing its path.
-      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.CheckLevel.PATIENT);
+      ArrayInternals.of(other.array())
+          .expected()
+          .check(leg, DiskIdentityMonitor.CheckLevel.PATIENT);
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
               ArrayInternals.of(other.array())
                   .expected()
-                  .check(leg, ExpectedDisks.CheckLevel.CLOSE))
+                  .check(leg, DiskIdentityMonitor.CheckLevel.CLOSE))
           .hasMessageContaining("older state");
       awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
       assertThat(other.read(0, CHUNK)).isEqualTo(filled(2));
@@ -467,7 +469,7 @@ public class SharedDisksTest {
       first.hook(operation -> {
         if (operation.changes(data)) {
           filling.countDown();
-          SharedRig.awaitUninterruptibly(goOn);
+          ClusteredArrayRig.awaitUninterruptibly(goOn);
         }
       });
       one.add(first);
@@ -477,9 +479,9 @@ public class SharedDisksTest {
             two.add(second);
             two.array().members().growMembers(3);
           });
-      SharedRig.assertWaits(adding); // The add waits only for the write that is in flight.
+      ClusteredArrayRig.assertWaits(adding); // The add waits only for the write that is in flight.
       goOn.countDown();
-      SharedRig.finish(adding);
+      ClusteredArrayRig.finish(adding);
       awaitInSync(one);
       awaitInSync(two);
       assertState(cluster, first, MemberState.InSync.class);

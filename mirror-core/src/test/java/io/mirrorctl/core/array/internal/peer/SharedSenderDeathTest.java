@@ -1,27 +1,27 @@
 package io.mirrorctl.core.array.internal.peer;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.awaitThat;
-import static io.mirrorctl.core.array.SharedRig.begin;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.copyAll;
-import static io.mirrorctl.core.array.SharedRig.end;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitThat;
+import static io.mirrorctl.core.array.ClusteredArrayRig.begin;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.copyAll;
+import static io.mirrorctl.core.array.ClusteredArrayRig.end;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
@@ -45,7 +45,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests a node that dies while it changes the members of an array that other nodes use. */
 @ExtendWith(SuppressLogging.class)
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSenderDeathTest {
   /** The change that the sender makes. */
   private enum Change {
@@ -115,7 +115,7 @@ class SharedSenderDeathTest {
     if (change == Change.ACTIVATE) {
       one.reAdd(2);
     }
-    SharedRig.Work work =
+    ClusteredArrayRig.Work work =
         switch (change) {
           case FAIL -> () -> one.fail(2);
           case SPARE -> () -> one.fail(1);

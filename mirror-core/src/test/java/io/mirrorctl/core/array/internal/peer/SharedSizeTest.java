@@ -1,23 +1,23 @@
 package io.mirrorctl.core.array.internal.peer;
 
-import static io.mirrorctl.core.array.SharedRig.CHUNK;
-import static io.mirrorctl.core.array.SharedRig.assertClean;
-import static io.mirrorctl.core.array.SharedRig.assertEqual;
-import static io.mirrorctl.core.array.SharedRig.assertWaits;
-import static io.mirrorctl.core.array.SharedRig.awaitInSync;
-import static io.mirrorctl.core.array.SharedRig.clustered;
-import static io.mirrorctl.core.array.SharedRig.filled;
-import static io.mirrorctl.core.array.SharedRig.finish;
-import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.ClusteredArrayRig.CHUNK;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertClean;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertEqual;
+import static io.mirrorctl.core.array.ClusteredArrayRig.assertWaits;
+import static io.mirrorctl.core.array.ClusteredArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ClusteredArrayRig.clustered;
+import static io.mirrorctl.core.array.ClusteredArrayRig.filled;
+import static io.mirrorctl.core.array.ClusteredArrayRig.finish;
+import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.RefusedByPeerException;
-import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -33,7 +33,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests resizing an array while several nodes use it. */
-@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+@Timeout(value = TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSizeTest {
   private static final long CHUNK_SECTORS = CHUNK / SectorRange.SECTOR_BYTES;
   private static final int SMALL_CHUNKS = 40;
@@ -157,7 +157,7 @@ class SharedSizeTest {
       one.fail(1);
       one.write(5L * CHUNK, 8, CHUNK);
       two.write(20L * CHUNK, 9, CHUNK);
-      var stop = new SharedRig.Stop(disks.get(1), two.disk(1), 20L * CHUNK, CHUNK);
+      var stop = new ClusteredArrayRig.Stop(disks.get(1), two.disk(1), 20L * CHUNK, CHUNK);
       two.reAdd(1);
       stop.awaitReached();
       CompletableFuture<Void> change = start(() -> size(one, full));
@@ -189,7 +189,7 @@ class SharedSizeTest {
       }
       dieAtOperation(operations, one);
       CompletableFuture<Void> change = start(() -> size(one, grows ? full : SMALL));
-      SharedRig.end(change);
+      ClusteredArrayRig.end(change);
       died = one.isDead();
       if (died) {
         cluster.bury(one);
@@ -233,7 +233,7 @@ class SharedSizeTest {
       }
       dieAtOperation(operations, one, two);
       CompletableFuture<Void> change = start(() -> size(one, grows ? full : SMALL));
-      SharedRig.end(change);
+      ClusteredArrayRig.end(change);
       died = one.isDead();
       one.die("the end");
       two.die("the end");

@@ -1,0 +1,142 @@
+package io.mirrorctl.it;
+
+import static io.mirrorctl.it.ClusterNodes.awaitExport;
+import static io.mirrorctl.it.ClusterNodes.connect;
+import static io.mirrorctl.it.ClusterNodes.slots;
+import static io.mirrorctl.it.ClusterNodes.soon;
+import static io.mirrorctl.it.ClusterNodes.states;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.dlm.zookeeper.TcpProxy;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Tests that one of two nodes loses its connection to a disk server that the other node can still
+ * reach.
+ */
+@Tag("slow")
+class DiskServerPathLossIT {
+  private static final long PART = 4 << 20;
+  private static final long ENOUGH = 100;
+
+  /** The message of a node whose session with the disk server has been terminated. */
+  private static final String CUT = "there is no connection to its server";
+
+  @TempDir Path directory;
+  private final List<AutoCloseable> running = new ArrayList<>();
+  private TcpProxy way;
+  private NodeProcess other;
+  private NodeProcess loser;
+  private SequenceNumberWriter goesOn;
+  private SequenceNumberWriter loses;
+
+  @AfterEach
+  void stop() throws Exception {
+    for (AutoCloseable one : running.reversed()) {
+      one.close();
+    }
+  }
+
+  @Test
+  void theOtherNodeHasTheSessionTerminated() throws Exception {
+    assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
+  }
+
+  @Test
+  void aNodeOfAnEarlierReleaseHasNoSessionTerminated() throws Exception {
+    assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(CUT);
+  }
+
+  @Test
+  void aServerOfAnEarlierReleaseTerminatesNoSession() throws Exception {
+    assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(CUT);
+  }
+
+  private static List<String> released() throws IOException {
+    return ReleasedProgram.of(ReleasedProgram.SECOND).command();
+  }
+
+  /**
+   * Breaks the node's connection, and verifies that the node leaves the array and rejoins it
+   * without any disk being failed. Returns the node's output.
+   */
+  private String loseConnection(List<String> serverProgram, List<String> otherProgram)
+      throws Exception {
+    cutWhileBothWrite(serverProgram, otherProgram);
+
+    soon("it is decided", () -> loses.ended().isDone() || states(other).contains("faulty"));
+
+    assertThat(states(other)).containsExactly("in-sync", "in-sync");
+    assertThat(loses.ended().join()).isPresent();
+    soon("it says why", () -> loser.log().contains("path-lost"));
+    way.restore();
+    soon("it is back", () -> slots(other).equals(List.of("n1 active", "n2 active")));
+    assertNothingIsLost();
+    assertThat(states(loser)).containsExactly("in-sync", "in-sync");
+    return loser.log();
+  }
+
+  private void assertNothingIsLost() throws IOException {
+    long before = goesOn.count();
+    soon("writes go on", () -> goesOn.count() > before + ENOUGH);
+    assertThat(goesOn.stop()).isEmpty();
+    for (NodeProcess node : List.of(other, loser)) {
+      awaitExport(node);
+      try (NbdDevice reader = connect(node)) {
+        goesOn.check(reader);
+        loses.check(reader);
+      }
+      assertThat(node.log()).doesNotContain("halted");
+    }
+  }
+
+  private void cutWhileBothWrite(List<String> serverProgram, List<String> otherProgram)
+      throws IOException {
+    MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
+    EmbeddedZooKeeper zookeeper = keep(SharedArrayNodes.zookeeper(directory.resolve("zk")));
+    String server =
+        keep(DiskServerProcess.startBy(
+                serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
+            .field("nbd");
+    way = keep(new TcpProxy(server));
+    other = node(otherProgram, "n1", zookeeper, server);
+    loser = node(Jvm.mirrorctl(), "n2", zookeeper, way.connectString());
+    goesOn = keep(SequenceNumberWriter.start(connect(other), 0));
+    loses = keep(SequenceNumberWriter.start(connect(loser), PART));
+    soon("both write", () -> goesOn.count() > ENOUGH && loses.count() > ENOUGH);
+    way.cut();
+  }
+
+  private NodeProcess node(
+      List<String> program, String name, EmbeddedZooKeeper zookeeper, String server) {
+    List<String> arguments =
+        List.of(
+            "node",
+            "--cluster=c",
+            "--name=" + name,
+            "--zookeeper=" + zookeeper.connectString(),
+            "--session-timeout=20s",
+            "--socket=" + directory.resolve(name + ".sock"),
+            "--nbd=unix:" + directory.resolve(name + ".nbd"),
+            "--assemble=m=%s,nbd://%s/b".formatted(directory.resolve("a"), server));
+    List<String> command = Stream.concat(program.stream(), arguments.stream()).toList();
+    NodeProcess node = keep(NodeProcess.ofCommand(directory.resolve(name + ".log"), command));
+    awaitExport(node);
+    return node;
+  }
+
+  private <T extends AutoCloseable> T keep(T one) {
+    running.add(one);
+    return one;
+  }
+}

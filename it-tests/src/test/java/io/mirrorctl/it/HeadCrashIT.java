@@ -1,0 +1,18 @@
+package io.mirrorctl.it;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Runs {@link HeadFaultRounds} in which the heads of LUNs are killed or stopped. */
+@Tag("slow")
+class HeadCrashIT {
+  @TempDir Path directory;
+
+  @Test
+  void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
+    HeadFaultRounds.run(directory, HeadFault.KILLED, HeadFault.STOPPED);
+  }
+}

@@ -1,0 +1,180 @@
+package io.mirrorctl.it;
+
+import static java.util.stream.Collectors.joining;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.base.Joiner;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.assertj.core.api.SoftAssertions;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.io.CleanupMode;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/**
+ * Runs the commands of the manual's examples, each page in one shell, and compares their output
+ * with the page. In a console block, a line that begins with {@code $} is a command. Such a line in
+ * a comment is also a command, and must print nothing. An output line {@code ...} stands for one or
+ * more omitted lines.
+ */
+@Tag("slow")
+class ManualExamplesIT {
+  private static final Path DOCUMENTS = Path.of("../docs");
+  private static final Pattern HIDDEN = Pattern.compile("<!-- \\$ (.*) -->");
+
+  /** The address that replaces 127.0.0.1, whose ports other tests may use. */
+  private static final String HERE = "127.7.1.1";
+
+  /** The output that varies between runs. Only this output may differ from the document. */
+  private static final Pattern VARIES =
+      Pattern.compile(
+          "\\b[0-9a-f]{8}(:[0-9a-f]{8}){3}\\b" // UUIDs
+              + "|(?m:^)\\d(?= +n\\d )" // node numbers, which depend on the order of joining
+              + "|\\b\\d{4}-\\d\\d-\\d\\dT[0-9:.]+Z");
+
+  /** Progress output, which only slow operations print. */
+  private static final Pattern PROGRESS =
+      Pattern.compile(
+          "^(resync|recovery|check|repair|checksums|compare of [^:]*): \\d+ %.*\n",
+          Pattern.MULTILINE);
+
+  @TempDir(cleanup = CleanupMode.ON_SUCCESS)
+  Path directory;
+
+  private record Step(int line, String command, String output) {}
+
+  @ParameterizedTest
+  @ValueSource(strings = {"operating.md", "iscsi.md"})
+  void commandsPrintWhatThePageShows(String document) throws IOException {
+    List<Step> steps = steps(Files.readAllLines(DOCUMENTS.resolve(document)));
+    assertThat(steps).hasSizeGreaterThan(20);
+
+    List<String> printed;
+    try {
+      printed = run(steps);
+    } catch (AssertionError e) { // A step timed out while waiting.
+      printLogs();
+      throw e;
+    }
+
+    var all = new SoftAssertions();
+    for (int i = 0; i < steps.size(); i++) {
+      Step step = steps.get(i);
+      all.assertThat(i < printed.size() ? sameInEveryRun(printed.get(i)) : "it was not reached")
+          .as("%s:%d: $ %s", document, step.line, step.command)
+          .matches(expectedOutput(step));
+    }
+    if (!all.wasSuccess()) {
+      printLogs();
+    }
+    all.assertAll();
+  }
+
+  /** Returns a pattern for the step's output. Omitted lines must not be error messages. */
+  private static String expectedOutput(Step step) {
+    return sameInEveryRun(step.output)
+        .lines()
+        .map(line -> line.equals("...") ? "(?:(?!mirrorctl: ).*\n)+" : Pattern.quote(line) + "\n")
+        .collect(joining());
+  }
+
+  private static List<Step> steps(List<String> lines) {
+    var steps = new ArrayList<Step>();
+    boolean console = false;
+    for (int i = 0; i < lines.size(); i++) {
+      String line = lines.get(i);
+      Matcher hidden = HIDDEN.matcher(line);
+      if (line.startsWith("```")) {
+        console = line.equals("```console");
+      } else if (hidden.matches()) {
+        steps.add(new Step(i + 1, hidden.group(1), ""));
+      } else if (console && line.startsWith("$ ")) {
+        steps.add(new Step(i + 1, line.substring(2), ""));
+      } else if (console) {
+        Step step = steps.removeLast();
+        steps.add(new Step(step.line, step.command, step.output + line + "\n"));
+      }
+    }
+    return steps;
+  }
+
+  /** Returns the output of each command. Commands that were not reached are omitted. */
+  private List<String> run(List<Step> steps) throws IOException {
+    String text =
+        type(
+            steps.stream()
+                .map(step -> "echo '%s'\n%s\n".formatted(mark(step), step.command))
+                .collect(joining()));
+
+    var printed = new ArrayList<String>();
+    int end = text.length();
+    for (Step step : steps.reversed()) {
+      int start = text.indexOf(mark(step) + "\n");
+      if (start >= 0) {
+        printed.addFirst(text.substring(start + mark(step).length() + 1, end));
+        end = start;
+      }
+    }
+    return printed;
+  }
+
+  /** Runs commands in a shell that has mirrorctl and an empty directory, and returns the output. */
+  private String type(String commands) throws IOException {
+    Path programs = Files.createDirectory(directory.resolve("bin"));
+    Path disks = Files.createDirectory(directory.resolve("disks"));
+    Path mirrorctl = programs.resolve("mirrorctl");
+    String java = Joiner.on("' '").join(Jvm.mirrorctl());
+    Files.writeString(mirrorctl, "#!/bin/sh\nexec '%s' \"$@\"\n".formatted(java));
+    Files.setPosixFilePermissions(mirrorctl, PosixFilePermissions.fromString("rwxr-xr-x"));
+    String script =
+        """
+        exec 2>&1
+        PATH=%s:$PATH
+        trap '{ kill -CONT $(jobs -p); kill $(jobs -p); wait; } > /dev/null 2>&1' EXIT
+        """
+            .formatted(programs);
+    Path file =
+        Files.writeString(
+            directory.resolve("typed.sh"), script + commands.replace("127.0.0.1", HERE));
+
+    return Tool.of("bash", file)
+        .directory(disks)
+        .environment("XDG_STATE_HOME", directory.resolve("state"))
+        .runUnchecked()
+        .out()
+        .replace(disks.toString(), "/disks")
+        .replace(HERE, "127.0.0.1");
+  }
+
+  private static String mark(Step step) {
+    return "--- line %d".formatted(step.line);
+  }
+
+  /**
+   * Normalizes output that depends on timing. A rebuild may already have started when a command
+   * runs, and its bits may still be set.
+   */
+  private static String sameInEveryRun(String output) {
+    return VARIES
+        .matcher(PROGRESS.matcher(output).replaceAll(""))
+        .replaceAll("...")
+        .replace(": recovering, ", ": degraded, ")
+        .replace(": active, ", ": clean, ");
+  }
+
+  private void printLogs() throws IOException {
+    try (var files = Files.newDirectoryStream(directory.resolve("disks"), "*.{log,out}")) {
+      for (Path file : files) {
+        System.out.printf("--- %s%n%s", file.getFileName(), Files.readString(file));
+      }
+    }
+  }
+}

@@ -1,0 +1,82 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests a node's status page in a real browser. */
+class StatusPageIT {
+  private static final Duration SESSION = Duration.ofSeconds(9);
+
+  @TempDir Path directory;
+
+  private static String address(NodeProcess node) {
+    return "http://%s/".formatted(node.ready().fields().get("http"));
+  }
+
+  @Test
+  void thePageShowsANodeFailingAndReturning() throws Exception {
+    try (Browser browser = Browser.start(directory)) {
+      List<Path> disks =
+          MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
+      try (SharedArrayNodes nodes = SharedArrayNodes.start(directory, disks, SESSION, 2)) {
+        browser.open(address(nodes.node(0)));
+        browser.await("All is well with 1 array and 2 nodes");
+
+        nodes.node(1).kill();
+
+        browser.await("Node n2 is down.");
+        browser.await("mirrorctl eject n2");
+        Awaitility.await()
+            .until(() -> browser.value("document.title").equals("Node n2 is down. – n1"));
+        nodes.node(1).restart();
+        browser.await("All is well with 1 array and 2 nodes");
+
+        nodes.node(0).kill();
+
+        browser.await("No response from node n1");
+      }
+    }
+  }
+
+  @Test
+  void namesThatAreLongOrHoldMarkupAreShownAsTheyAre() throws Exception {
+    String markup = "<img src=x onerror=document.body.remove()>";
+    try (Browser browser = Browser.start(directory)) {
+      List<Path> disks =
+          MemberFiles.create(
+              8 << 20, directory.resolve(markup), directory.resolve("\u202e" + "x".repeat(200)));
+      try (NodeProcess node =
+          NodeProcess.start(
+              directory.resolve("log"),
+              "--name",
+              "<b>n</b>".replace('/', '_'),
+              "--socket",
+              directory.resolve("s"),
+              "--http",
+              ":0",
+              "--assemble",
+              MemberFiles.assemble("m", disks))) {
+        browser.open(address(node));
+
+        browser.await("Node <b>n<_b>");
+        MemberFiles.mirrorctl("fail", "m", disks.getFirst(), "--socket", directory.resolve("s"))
+            .run();
+        browser.await("mirrorctl re-add m '%s'".formatted(disks.getFirst()));
+        assertThat(browser.text())
+            .doesNotContain("Infinity", "NaN", "undefined")
+            .contains(markup, "\\u202exxx");
+        assertThat(browser.value("document.querySelectorAll('img, b').length")).isEqualTo("0");
+        assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
+        assertThat(browser.value("disk({path: '', state: 'in-sync'}, []).textContent"))
+            .as("a disk without latency samples")
+            .isEqualTo("in sync");
+      }
+    }
+  }
+}

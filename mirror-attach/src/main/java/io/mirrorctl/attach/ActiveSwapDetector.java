@@ -1,0 +1,39 @@
+package io.mirrorctl.attach;
+
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Finds active swap areas on an attached array. Such swap areas can deadlock the host, because the
+ * processes that serve the array need memory to write a page, and may be swapped out themselves.
+ */
+final class ActiveSwapDetector {
+  private static final Path TABLE = Path.of("/proc/swaps");
+
+  private ActiveSwapDetector() {}
+
+  /** Returns the swap partitions and swap files on a device. */
+  static List<Path> on(Path device) throws IOException {
+    List<String> table =
+        Files.exists(TABLE) ? Files.readAllLines(TABLE, StandardCharsets.ISO_8859_1) : List.of();
+    if (table.size() <= 1) {
+      return List.of();
+    }
+    List<Path> places = new ArrayList<>(BlockDeviceBackend.withPartitions(device));
+    MountPoint.of(device).forEach(mount -> places.add(mount.path()));
+    return within(table, places);
+  }
+
+  /** Returns the entries of {@code /proc/swaps} that are at or below one of the given paths. */
+  static List<Path> within(List<String> table, List<Path> places) {
+    return table.stream()
+        .filter(line -> line.startsWith("/"))
+        .map(line -> MountPoint.path(line.split("\\s", 2)[0]))
+        .filter(area -> places.stream().anyMatch(area::startsWith))
+        .toList();
+  }
+}

@@ -1,0 +1,182 @@
+package io.mirrorctl.attach;
+
+import com.google.common.base.Splitter;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/** Finds the processes on this host that use given files and block devices. */
+final class OpenFileProcessFinder {
+  /** The longest time for which programs such as udev keep a device open to probe it. */
+  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(5);
+
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
+
+  /**
+   * The NBD client program, which keeps its own device open and is therefore not counted as a user
+   * of the device.
+   */
+  private static final String NBD_CLIENT = "nbd-client";
+
+  /** The index of the field in a {@code mountinfo} line that contains the device numbers. */
+  private static final int DEVICE = 2;
+
+  private OpenFileProcessFinder() {}
+
+  /**
+   * Returns the description of one process that has any of the given files open, or anything inside
+   * the given directories.
+   */
+  static Optional<String> first(List<Path> paths) {
+    return all(paths).stream().findFirst().map(OpenFileProcessFinder::name);
+  }
+
+  /**
+   * Returns all processes that have any of the given files open, or anything inside the given
+   * directories.
+   */
+  static List<ProcessHandle> all(List<Path> paths) {
+    return ProcessHandle.allProcesses()
+        .filter(process -> uses(process.pid(), paths))
+        .filter(process -> !program(process).equals(NBD_CLIENT))
+        .toList();
+  }
+
+  private static String name(ProcessHandle process) {
+    return "process %d (%s)".formatted(process.pid(), program(process));
+  }
+
+  private static String program(ProcessHandle process) {
+    String command = process.info().command().orElse("?");
+    return command.substring(command.lastIndexOf('/') + 1);
+  }
+
+  private static boolean uses(long pid, List<Path> paths) {
+    Path process = Path.of("/proc", Long.toString(pid));
+    try (Stream<Path> files = Files.list(process.resolve("fd"))) {
+      return Stream.concat(Stream.of(process.resolve("cwd"), process.resolve("root")), files)
+          .anyMatch(link -> leadsTo(paths, link));
+    } catch (IOException | UncheckedIOException e) {
+      return false; // The process has exited.
+    }
+  }
+
+  private static boolean leadsTo(List<Path> paths, Path link) {
+    try {
+      return paths.stream().anyMatch(Files.readSymbolicLink(link)::startsWith);
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /**
+   * Returns a message that names a process that is using the block device, and says what to do
+   * about it. The result is empty if no such process is found.
+   */
+  static Optional<String> obstacle(Path device) throws IOException {
+    String numbers = Files.readString(BlockDeviceBackend.sys(device, "dev")).strip();
+    Optional<String> elsewhere =
+        ProcessHandle.allProcesses()
+            .filter(process -> hasMounted(process.pid(), numbers))
+            .findFirst()
+            .map(process ->
+                "%s has %s mounted in a mount namespace of its own, as containers do; stop it first"
+                    .formatted(name(process), device));
+    return elsewhere.isPresent()
+        ? elsewhere
+        : first(BlockDeviceBackend.withPartitions(device)).map(user -> isOpen(user, device));
+  }
+
+  private static String isOpen(String user, Path device) {
+    return "%s has %s open; stop it first".formatted(user, device);
+  }
+
+  /**
+   * Returns whether the process has the device mounted in another mount namespace, where this
+   * process may not see the mount.
+   */
+  private static boolean hasMounted(long pid, String numbers) {
+    Path process = Path.of("/proc", Long.toString(pid));
+    Path namespace = Path.of("ns", "mnt");
+    try (Stream<String> mounts =
+        Files.lines(process.resolve("mountinfo"), StandardCharsets.ISO_8859_1)) {
+      return mounts.anyMatch(line -> Splitter.on(' ').splitToList(line).get(DEVICE).equals(numbers))
+          && !Files.readSymbolicLink(process.resolve(namespace))
+              .equals(Files.readSymbolicLink(Path.of("/proc/self").resolve(namespace)));
+    } catch (IOException | UncheckedIOException e) {
+      return false; // The process has exited.
+    }
+  }
+
+  /**
+   * Waits until the given processes have closed the given files. Other processes are ignored,
+   * because udev and similar programs open a disk repeatedly and briefly to probe it.
+   *
+   * @throws CommandException if a process keeps a file open; the message names the array and the
+   *     process
+   */
+  static void awaitClosed(String array, List<Path> files, List<ProcessHandle> users, Env env)
+      throws IOException {
+    List<ProcessHandle> left = new ArrayList<>(users);
+    await(
+        array,
+        () -> {
+          left.removeIf(user -> !user.isAlive() || !uses(user.pid(), files));
+          return !left.isEmpty();
+        },
+        () -> isOpen(name(left.getFirst()), files.getFirst()),
+        env);
+  }
+
+  /**
+   * Waits until a device is no longer in use. The wait is limited to the time that a program such
+   * as udev needs to probe a device.
+   *
+   * @throws CommandException if the device is still in use; the message names the array and, if one
+   *     can be found, a process that uses the device
+   */
+  static void awaitFree(String array, Path device, BooleanSupplier used, Env env)
+      throws IOException {
+    await(
+        array,
+        used,
+        () -> {
+          try {
+            return obstacle(device)
+                .orElse(device + " is in use, but the process that uses it cannot be found");
+          } catch (IOException e) {
+            return device + " was in use until now";
+          }
+        },
+        env);
+  }
+
+  private static void await(String array, BooleanSupplier used, Supplier<String> obstacle, Env env)
+      throws IOException {
+    long until = env.millis() + PROBE_TIMEOUT.toMillis();
+    while (used.getAsBoolean()) {
+      if (env.millis() > until) {
+        throw new CommandException(ExitCode.FAILED, array + ": " + obstacle.get());
+      }
+      try {
+        env.sleep(POLL_INTERVAL);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while waiting for a device to become unused");
+      }
+    }
+  }
+}

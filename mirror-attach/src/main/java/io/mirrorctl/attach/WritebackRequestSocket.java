@@ -1,0 +1,127 @@
+package io.mirrorctl.attach;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.ListeningSocket;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+
+/**
+ * The Unix socket on which a stopping server asks an attachment to write back its cached data.
+ *
+ * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
+ * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
+ * cannot call {@code sync} itself. On a stalled array, {@code sync} cannot be interrupted and would
+ * block the restart that the array needs.
+ */
+final class WritebackRequestSocket implements Closeable {
+  private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());
+
+  /** The name of the socket in the attachment's directory. */
+  static final String NAME = "sync";
+
+  private static final Duration HEARTBEAT = Duration.ofSeconds(1);
+
+  private final ListeningSocket listener;
+  private final Runnable writeback;
+  private final Supplier<BooleanSupplier> progress;
+  private final Env env;
+
+  private WritebackRequestSocket(
+      ListeningSocket listener, Runnable writeback, Supplier<BooleanSupplier> progress, Env env) {
+    this.listener = listener;
+    this.writeback = writeback;
+    this.progress = progress;
+    this.env = env;
+  }
+
+  /**
+   * Starts to accept requests.
+   *
+   * @param writeback runs for each request, and returns when the server may stop
+   * @param progress creates, for each request, a check of whether the server should keep waiting
+   */
+  static WritebackRequestSocket listen(
+      Path path, Runnable writeback, Supplier<BooleanSupplier> progress, Env env)
+      throws IOException {
+    Files.deleteIfExists(path);
+    ServerSocketChannel listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+    try {
+      listener.bind(UnixDomainSocketAddress.of(path));
+    } catch (IOException e) {
+      listener.close();
+      throw new IOException("cannot listen at %s: %s".formatted(path, e.getMessage()), e);
+    }
+    var socket =
+        new WritebackRequestSocket(
+            ListeningSocket.of(listener, new Endpoint.Unix(path)), writeback, progress, env);
+    env.io().execute(socket::acceptAll);
+    return socket;
+  }
+
+  private void acceptAll() {
+    listener.acceptAll("writeback socket", env, server -> env.ioWhenPossible(() -> reply(server)));
+  }
+
+  private void reply(SocketChannel server) {
+    try (server) {
+      BooleanSupplier advancing = progress.get();
+      Future<?> done =
+          Await.start(
+              env.io(),
+              () -> {
+                writeback.run();
+                return true;
+              });
+      while (!Await.ends(done, HEARTBEAT)) {
+        if (!advancing.getAsBoolean()) {
+          LOG.log(Level.WARNING, "writeback has stalled; a stopping server no longer waits for it");
+          return;
+        }
+        server.write(ByteBuffer.allocate(1));
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "the server that requested a writeback has exited", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Requests a writeback and waits for it.
+   *
+   * @return false if the attachment sent no heartbeat within the timeout
+   */
+  static boolean request(Path path, Duration timeout, Env env)
+      throws IOException, InterruptedException {
+    try (SocketChannel attachment = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
+      while (true) {
+        var read = Await.start(env.io(), () -> attachment.read(ByteBuffer.allocate(1)));
+        if (!Await.ends(read, timeout)) {
+          return false;
+        }
+        if (Await.joined(read) < 0) {
+          return true;
+        }
+      }
+    }
+  }
+
+  @Override
+  public void close() throws IOException {
+    listener.close();
+  }
+}

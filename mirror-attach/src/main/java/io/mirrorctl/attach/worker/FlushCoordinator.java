@@ -1,0 +1,152 @@
+package io.mirrorctl.attach.worker;
+
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.collect.Comparators;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Flushes the array on request, and in the background when the request log is half full.
+ *
+ * <p>A node that may have lost writes fails one flush, and its next flush succeeds. Therefore only
+ * one flush is in flight at a time, and the unflushed writes are replayed after every failed flush.
+ * A flush is reported as failed only after its number of failures exceeds the number of nodes.
+ */
+final class FlushCoordinator {
+  private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
+
+  /** Receives the result of a flush. */
+  interface Waiter {
+    void flushed(boolean success);
+  }
+
+  private final UnflushedWriteQueue changes;
+  private final int nodes;
+  private final Env env;
+
+  /**
+   * The flush requests that arrived after the current flush had started, and that must wait for the
+   * next flush.
+   */
+  private final List<Waiter> next = new ArrayList<>();
+
+  private final List<Waiter> current = new ArrayList<>();
+  private boolean inFlight;
+  private int failures;
+  private boolean backgroundSuspended;
+  private boolean outOfSpace;
+  private @Nullable DeviceException replayReason;
+  private Duration timeout = Timeouts.NODE_REQUEST;
+
+  FlushCoordinator(UnflushedWriteQueue changes, int nodes, Env env) {
+    this.changes = changes;
+    this.nodes = nodes;
+    this.env = env;
+  }
+
+  void request(Waiter waiter) {
+    next.add(waiter);
+  }
+
+  /**
+   * Sends a flush if one is due.
+   *
+   * @throws DeviceException if the last flush failed, so that the connection must be replaced
+   */
+  void dispatch(@Nullable NodeConnection node) throws DeviceException {
+    if (replayReason != null) {
+      throw replayReason;
+    }
+    while (!inFlight
+        && (isRequested()
+            || changes.hasWriteThrough()
+            || (changes.isHalfFull() && !backgroundSuspended))) {
+      if (current.isEmpty() && !next.isEmpty()) {
+        current.addAll(next);
+        next.clear();
+        changes.retryRefused();
+      }
+      if (changes.isReplaying()) {
+        return;
+      }
+      List<KernelRequest> covered = changes.flushable();
+      if (covered.isEmpty()) { // Without a connection, there is never anything to flush.
+        finish(!changes.hasRefused());
+      } else {
+        send(requireNonNull(node), covered);
+      }
+    }
+  }
+
+  private void send(NodeConnection node, List<KernelRequest> covered) {
+    boolean coversAll = !changes.hasRefused();
+    long start = env.millis();
+    inFlight = true;
+    node.flush(error -> {
+      inFlight = false;
+      outOfSpace = error != null && error.failure() == IoFailure.NO_SPACE;
+      if (error == null) {
+        timeout = twice(Duration.ofMillis(env.millis() - start));
+        backgroundSuspended = false;
+        changes.retire(covered);
+        finish(coversAll);
+      } else {
+        failed(error);
+      }
+    });
+  }
+
+  private void failed(DeviceException error) {
+    replayReason = error;
+    if (!outOfSpace && ++failures > nodes) {
+      backgroundSuspended = true;
+      changes.failWriteThrough();
+      finish(false);
+    }
+  }
+
+  private void finish(boolean success) {
+    failures = 0;
+    current.forEach(waiter -> waiter.flushed(success));
+    current.clear();
+  }
+
+  void failAll() {
+    current.addAll(next);
+    next.clear();
+    finish(false);
+  }
+
+  void disconnected(boolean timedOut) {
+    if (inFlight && timedOut) {
+      timeout = twice(timeout);
+    }
+    inFlight = false;
+    replayReason = null;
+  }
+
+  /** Returns the request timeout, which is extended for as long as the disks flush slowly. */
+  Duration timeout() {
+    return timeout;
+  }
+
+  private static Duration twice(Duration time) {
+    return Comparators.min(
+        MAX_TIMEOUT, Comparators.max(Timeouts.NODE_REQUEST, time.multipliedBy(2)));
+  }
+
+  boolean isRequested() {
+    return !current.isEmpty() || !next.isEmpty();
+  }
+
+  boolean isOutOfSpace() {
+    return outOfSpace;
+  }
+}

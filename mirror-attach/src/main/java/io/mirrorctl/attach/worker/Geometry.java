@@ -1,8 +1,0 @@
-package io.mirrorctl.attach.worker;
-
-/**
- * The properties of an array at the time when it is attached.
- *
- * @param discards whether a discard releases storage and leaves zeroes
- */
-public record Geometry(long bytes, int sectorBytes, boolean discards) {}

@@ -1,0 +1,66 @@
+package io.mirrorctl.attach.worker;
+
+import java.util.ArrayDeque;
+import java.util.Deque;
+
+/**
+ * The queue of replies that have not been sent to the kernel yet. A request's result is stored in
+ * the request log before the reply is sent, so a new worker never contradicts a reply of its
+ * predecessor.
+ */
+final class KernelReplyQueue {
+  private final RequestLog log;
+  private final KernelChannel kernel;
+  private final Deque<KernelRequest> unsent = new ArrayDeque<>();
+
+  KernelReplyQueue(RequestLog log, KernelChannel kernel) {
+    this.log = log;
+    this.kernel = kernel;
+  }
+
+  /** Queues a reply whose result an earlier worker has already stored in the request log. */
+  void recover(KernelRequest request) {
+    if (kernel.isReplyStarted(request)) {
+      unsent.addFirst(request);
+    } else {
+      unsent.addLast(request);
+    }
+  }
+
+  /** Acknowledges a write to the kernel. The write stays in the request log until it is durable. */
+  void acknowledge(KernelRequest write) {
+    write.errno = 0;
+    log.transition(write, KernelRequest.State.ACKNOWLEDGING);
+    unsent.add(write);
+  }
+
+  /**
+   * Marks a request as finished, so that it is never executed again, and queues its reply if there
+   * has been none.
+   */
+  void finish(KernelRequest request, boolean success) {
+    if (request.state == KernelRequest.State.PENDING) {
+      request.errno = success ? 0 : SystemCall.EIO;
+      unsent.add(request);
+    }
+    log.transition(
+        request,
+        request.state == KernelRequest.State.ACKNOWLEDGED
+            ? KernelRequest.State.FREE
+            : KernelRequest.State.REPLYING);
+  }
+
+  /** Sends as many replies as the kernel accepts. */
+  void send() {
+    while (!unsent.isEmpty() && kernel.reply(unsent.peek())) {
+      KernelRequest request = unsent.remove();
+      log.transition(
+          request,
+          request.isAcknowledged() ? KernelRequest.State.ACKNOWLEDGED : KernelRequest.State.FREE);
+    }
+  }
+
+  boolean isEmpty() {
+    return unsent.isEmpty();
+  }
+}

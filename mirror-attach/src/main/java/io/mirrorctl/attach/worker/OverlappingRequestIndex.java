@@ -1,0 +1,73 @@
+package io.mirrorctl.attach.worker;
+
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+
+/**
+ * A hash table that indexes requests by device region, so that overlapping requests can be found
+ * quickly.
+ */
+final class OverlappingRequestIndex {
+  private static final int REGION_SHIFT = 16;
+
+  /**
+   * The number of buckets. A prime number spreads the regular strides of file system metadata over
+   * all buckets.
+   */
+  private static final int BUCKETS = 8191;
+
+  private static final Comparator<KernelRequest> OLDEST_FIRST =
+      Comparator.comparingLong(request -> request.sequence);
+
+  private final List<List<KernelRequest>> buckets = new ArrayList<>(BUCKETS);
+
+  OverlappingRequestIndex() {
+    for (int i = 0; i < BUCKETS; i++) {
+      buckets.add(new ArrayList<>(0));
+    }
+  }
+
+  void add(KernelRequest request) {
+    for (int i = span(request) - 1; i >= 0; i--) {
+      buckets.get(bucket(request.offset, i)).add(request);
+    }
+  }
+
+  void remove(KernelRequest request) {
+    for (int i = span(request) - 1; i >= 0; i--) {
+      buckets.get(bucket(request.offset, i)).remove(request);
+    }
+  }
+
+  /** Returns the other requests that overlap the given request, oldest first. */
+  List<KernelRequest> overlapping(KernelRequest request) {
+    List<KernelRequest> found = new ArrayList<>();
+    for (int i = span(request) - 1; i >= 0; i--) {
+      int bucket = bucket(request.offset, i);
+      for (KernelRequest other : buckets.get(bucket)) {
+        // Two requests can share many buckets. Count the overlap only in the bucket where it
+        // starts.
+        if (other != request
+            && other.overlaps(request)
+            && bucket(Math.max(other.offset, request.offset), 0) == bucket) {
+          found.add(other);
+        }
+      }
+    }
+    if (found.size() > 1) {
+      found.sort(OLDEST_FIRST);
+    }
+    return found;
+  }
+
+  private static int span(KernelRequest request) {
+    return (int)
+        Math.min(
+            BUCKETS, ((request.end() - 1) >> REGION_SHIFT) - (request.offset >> REGION_SHIFT) + 1);
+  }
+
+  private static int bucket(long offset, int step) {
+    return (int) (((offset >> REGION_SHIFT) + step) % BUCKETS);
+  }
+}

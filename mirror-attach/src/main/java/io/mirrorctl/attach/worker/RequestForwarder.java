@@ -1,0 +1,387 @@
+package io.mirrorctl.attach.worker;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.client.NbdPipeline;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Queue;
+import java.util.Set;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The I/O path of an attached device, which forwards the kernel's requests to the current node and
+ * handles their failures.
+ *
+ * <p>Requests wait while there is no connection. All unflushed writes, discards and zeroing
+ * requests are replayed on each new connection. The replay is safe because of two conditions under
+ * which a node admits this client: the client's earlier connections have nothing in flight, and no
+ * other client has written since ({@link io.mirrorctl.nbd.AttachLock}).
+ *
+ * <p>Threading: one thread. No method blocks.
+ */
+final class RequestForwarder {
+  private static final System.Logger LOG = System.getLogger(RequestForwarder.class.getName());
+
+  private static final int MAX_IN_FLIGHT = 128;
+  private static final int MAX_BYTES_IN_FLIGHT = 8 << 20;
+
+  /**
+   * The size at which a batch of requests is sent, so that the node can start to execute it while
+   * more requests arrive.
+   */
+  private static final int BATCH_BYTES = 1 << 20;
+
+  private static final long RETRY_MILLIS = 500;
+
+  /**
+   * How long to keep retrying a replayed write that the array refuses, or a request that stalls
+   * every connection.
+   */
+  private static final long GIVE_UP_MILLIS = 60_000;
+
+  /**
+   * How long a request must have been in flight to count as a possible cause of a lost connection.
+   */
+  private static final long STALL_MILLIS = 5_000;
+
+  private static final int MAX_STALLS = 3;
+
+  private final RequestLog log;
+  private final KernelChannel kernel;
+  private final Env env;
+  private final KernelReplyQueue replies;
+  private final UnflushedWriteQueue changes;
+  private final FlushCoordinator flushes;
+  private final Queue<KernelRequest> queued = new ArrayDeque<>();
+  private final Set<KernelRequest> inFlight = new LinkedHashSet<>();
+  private final List<KernelRequest> delayed = new ArrayList<>();
+  private final Set<KernelRequest> awaitingSpace = new HashSet<>();
+
+  private @Nullable NodeConnection node;
+  private @Nullable KernelRequest incoming;
+  private KernelChannel.Received intake = KernelChannel.Received.REQUEST;
+  private int bytesInFlight;
+  private long retryAtMillis;
+  private long reclaimAtMillis = Long.MIN_VALUE;
+  private long arrayBytes;
+
+  /**
+   * Creates the data path and recovers any requests that the previous worker left in the request
+   * log.
+   */
+  RequestForwarder(RequestLog log, KernelChannel kernel, int nodes, Env env) {
+    this.log = log;
+    this.kernel = kernel;
+    this.env = env;
+    this.replies = new KernelReplyQueue(log, kernel);
+    this.changes = new UnflushedWriteQueue(log, replies, queued::add);
+    this.flushes = new FlushCoordinator(changes, nodes, env);
+    this.arrayBytes = log.deviceBytes();
+    log.recover().forEach(this::recover);
+  }
+
+  private void recover(KernelRequest request) {
+    switch (request.state) {
+      case FREE -> {}
+      case RECEIVING -> incoming = request;
+      case PENDING -> accept(request);
+      case ACKNOWLEDGING -> {
+        changes.add(request);
+        replies.recover(request);
+      }
+      case ACKNOWLEDGED -> changes.add(request);
+      case REPLYING -> replies.recover(request);
+    }
+  }
+
+  /**
+   * Sends pending replies, receives new requests from the kernel, and starts as many requests as
+   * the limits allow.
+   *
+   * @param readable whether the kernel may have new requests
+   * @throws DeviceException if the caller must close the connection and call {@link #disconnected}
+   */
+  void advance(boolean readable) throws DeviceException {
+    replies.send();
+    if (intake != KernelChannel.Received.CLOSED
+        && (readable || intake != KernelChannel.Received.NOTHING)) {
+      receiveBatch();
+    }
+    if (log.isRevoked()) {
+      flushes.failAll();
+      while (!queued.isEmpty()) {
+        fail(queued.remove());
+      }
+      return;
+    }
+    if (!delayed.isEmpty() && env.millis() >= retryAtMillis) {
+      queued.addAll(delayed);
+      delayed.clear();
+    }
+    if (intake == KernelChannel.Received.NO_ROOM) {
+      reclaimRoom();
+    }
+    flushes.dispatch(node);
+    while (node != null
+        && !queued.isEmpty()
+        && inFlight.size() < MAX_IN_FLIGHT
+        && bytesInFlight < MAX_BYTES_IN_FLIGHT) {
+      start(queued.remove());
+    }
+  }
+
+  private void receiveBatch() {
+    int bytes = 0;
+    while (bytes < BATCH_BYTES) {
+      if (incoming == null) {
+        incoming = log.allocate();
+      }
+      if (incoming == null) {
+        intake = KernelChannel.Received.NO_ROOM;
+        return;
+      }
+      intake = kernel.receive(incoming);
+      if (intake != KernelChannel.Received.REQUEST) {
+        return;
+      }
+      bytes += incoming.dataBytes();
+      log.commit(incoming);
+      accept(incoming);
+      incoming = null;
+    }
+  }
+
+  private void accept(KernelRequest request) {
+    if (request.kind == KernelRequest.Kind.FLUSH) {
+      flush(success -> replies.finish(request, success));
+    } else if (request.length == 0 || request.length > log.deviceBytes() - request.offset) {
+      replies.finish(request, request.length == 0);
+    } else if (request.isChange()) {
+      changes.add(request);
+    } else {
+      queued.add(request);
+    }
+  }
+
+  /**
+   * Requests a flush to free space in the request log. This is needed when the log is less than
+   * half full but too fragmented for the next request.
+   */
+  private void reclaimRoom() {
+    boolean idle = inFlight.isEmpty() && queued.isEmpty() && !flushes.isRequested();
+    if (idle && !changes.isEmpty() && env.millis() >= reclaimAtMillis) {
+      flush(success -> reclaimAtMillis = env.millis() + (success ? 0 : RETRY_MILLIS));
+    }
+  }
+
+  private void start(KernelRequest request) {
+    if (request.isChange() && !changes.takeTurn(request)) {
+      return;
+    }
+    request.progress = KernelRequest.Progress.IN_FLIGHT;
+    request.completedBytes = 0;
+    request.generation = changes.generation();
+    inFlight.add(request);
+    bytesInFlight += request.dataBytes();
+    sendNextPart(request);
+  }
+
+  private void sendNextPart(KernelRequest request) {
+    long end = request.isChange() ? request.end() : skipLoggedData(request);
+    long offset = request.offset + request.completedBytes;
+    if (offset == request.end()) {
+      succeeded(request);
+      return;
+    }
+    int length = (int) Math.min(end - offset, requireNonNull(node).maxRequestBytes());
+    NbdPipeline.Completion completion =
+        error -> {
+          if (error == null) {
+            request.completedBytes += length;
+            sendNextPart(request);
+          } else {
+            rejected(request, error);
+          }
+        };
+    request.sentMillis = env.millis();
+    switch (request.kind) {
+      case READ -> node.read(offset, log.data(request, offset, length), completion);
+      case WRITE -> node.write(offset, log.data(request, offset, length), completion);
+      default ->
+          node.writeZeroes(offset, length, request.kind == KernelRequest.Kind.ZERO, completion);
+    }
+  }
+
+  /**
+   * Skips the part of a read that logged writes already supply, and returns the end offset of the
+   * next part to read from the node.
+   */
+  private long skipLoggedData(KernelRequest read) {
+    List<KernelRequest> writes = changes.overlay(read);
+    if (writes.size() > 1) {
+      writes.sort(Comparator.comparingLong(write -> write.offset));
+    }
+    for (KernelRequest write : writes) {
+      if (write.offset > read.offset + read.completedBytes) {
+        return read.gapsOnly ? write.offset : read.end();
+      }
+      read.completedBytes = Math.clamp(write.end() - read.offset, read.completedBytes, read.length);
+    }
+    return read.end();
+  }
+
+  private void endAttempt(KernelRequest request) {
+    inFlight.remove(request);
+    awaitingSpace.remove(request);
+    bytesInFlight -= request.dataBytes();
+    request.progress = KernelRequest.Progress.QUEUED;
+  }
+
+  private void succeeded(KernelRequest request) {
+    endAttempt(request);
+    if (request.isChange()) {
+      changes.applied(request);
+    } else if (request.generation != changes.generation()) {
+      queued.add(request);
+    } else {
+      replies.finish(request, true);
+    }
+  }
+
+  private void rejected(KernelRequest request, DeviceException error) {
+    endAttempt(request);
+    // NBD also reports a write beyond the end of a shrunken array as ENOSPC.
+    if (error.failure() == IoFailure.NO_SPACE && request.end() <= arrayBytes) {
+      awaitingSpace.add(request);
+      retryLater(request);
+    } else if (request.isAcknowledged()) {
+      request.firstRefusalMillis = Math.min(request.firstRefusalMillis, env.millis());
+      if (env.millis() - request.firstRefusalMillis < GIVE_UP_MILLIS) {
+        retryLater(request);
+      } else {
+        giveUp(request, error);
+      }
+    } else if (!request.isChange() && !request.gapsOnly && !changes.overlay(request).isEmpty()) {
+      request.gapsOnly = true;
+      queued.add(request);
+    } else {
+      LOG.log(System.Logger.Level.DEBUG, "a request has failed", error);
+      fail(request);
+    }
+  }
+
+  private void retryLater(KernelRequest request) {
+    if (delayed.isEmpty()) {
+      retryAtMillis = env.millis() + RETRY_MILLIS;
+    }
+    delayed.add(request);
+  }
+
+  private void giveUp(KernelRequest request, IOException cause) {
+    if (!request.isAcknowledged()) {
+      LOG.log(
+          System.Logger.Level.WARNING,
+          "failing a request that has stalled {0} connections: {1}",
+          request.stalls,
+          cause.getMessage());
+    } else if (!changes.hasRefused()) {
+      LOG.log(
+          System.Logger.Level.ERROR,
+          "flushes fail until the array accepts a replayed write; check its disks with mirrorctl status: {0}",
+          cause.getMessage());
+    }
+    fail(request);
+  }
+
+  private void fail(KernelRequest request) {
+    if (request.isChange()) {
+      changes.failed(request);
+    } else {
+      replies.finish(request, false);
+    }
+  }
+
+  void connected(NodeConnection connection) {
+    node = connection;
+  }
+
+  /**
+   * Queues all requests to be resent after a lost connection. The old connection must not complete
+   * any more requests.
+   */
+  void disconnected(IOException cause) {
+    node = null;
+    for (KernelRequest request : List.copyOf(inFlight)) {
+      endAttempt(request);
+      if (recordStall(request)) {
+        giveUp(request, cause);
+      } else {
+        queued.add(request);
+      }
+    }
+    boolean timedOut = DeviceException.kindOf(cause) == IoFailure.TIMEOUT;
+    if (timedOut && !flushes.isRequested()) {
+      // Replaying the writes now could make the next connection time out as well.
+      changes.deferReplay();
+    }
+    flushes.disconnected(timedOut);
+    queued.addAll(delayed);
+    delayed.clear();
+    awaitingSpace.clear();
+    queued.removeIf(KernelRequest::isChange);
+    changes.replay();
+  }
+
+  /**
+   * Records that a connection was lost while the request was in flight. Returns whether the request
+   * itself appears to cause the connection losses, as a request for a bad sector can.
+   */
+  private boolean recordStall(KernelRequest request) {
+    long waited = env.millis() - request.sentMillis;
+    if (waited < STALL_MILLIS) {
+      return false;
+    }
+    request.stalls++;
+    request.stalledMillis += waited;
+    return request.stalls >= MAX_STALLS && request.stalledMillis >= GIVE_UP_MILLIS;
+  }
+
+  /**
+   * Records the array's current size. The attached device grows with the array but never shrinks.
+   */
+  void resized(long bytes) {
+    arrayBytes = bytes;
+    log.growTo(bytes);
+  }
+
+  void flush(FlushCoordinator.Waiter waiter) {
+    flushes.request(waiter);
+  }
+
+  Duration timeout() {
+    return flushes.timeout();
+  }
+
+  /** Returns the result of the last attempt to receive a request. */
+  KernelChannel.Received intake() {
+    return intake;
+  }
+
+  boolean hasUnsentReplies() {
+    return !replies.isEmpty();
+  }
+
+  boolean isOutOfSpace() {
+    return !awaitingSpace.isEmpty() || flushes.isOutOfSpace();
+  }
+}

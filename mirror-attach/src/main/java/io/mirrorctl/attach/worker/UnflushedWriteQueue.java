@@ -1,0 +1,231 @@
+package io.mirrorctl.attach.worker;
+
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Consumer;
+
+/**
+ * The changes to an attached device that are not durable yet. A change is a write, a discard or a
+ * zeroing request.
+ *
+ * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker
+ * is killed. Three rules ensure this:
+ *
+ * <ol>
+ *   <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change
+ *       therefore also covers the older changes that it overlaps.
+ *   <li>Changes leave the request log oldest first, unless a newer change in the log overwrites
+ *       them completely.
+ *   <li>A write that the array refuses is the exception to the first two rules. Every newer change
+ *       that overtakes a refused write is copied into that write's data.
+ * </ol>
+ */
+final class UnflushedWriteQueue {
+  private final RequestLog log;
+  private final KernelReplyQueue replies;
+  private final Consumer<KernelRequest> enqueue;
+  private final Set<KernelRequest> all = new LinkedHashSet<>();
+  private final OverlappingRequestIndex index = new OverlappingRequestIndex();
+
+  /** Acknowledged writes that are being sent again. */
+  private final Set<KernelRequest> replaying = new LinkedHashSet<>();
+
+  private final Set<KernelRequest> refused = new LinkedHashSet<>();
+
+  /**
+   * Changes that the node has applied, and whose replies are sent only when the changes are
+   * durable.
+   */
+  private final Set<KernelRequest> writeThrough = new LinkedHashSet<>();
+
+  private int appliedPages;
+  private long generation;
+
+  UnflushedWriteQueue(RequestLog log, KernelReplyQueue replies, Consumer<KernelRequest> enqueue) {
+    this.log = log;
+    this.replies = replies;
+    this.enqueue = enqueue;
+  }
+
+  /** Adds a change that is newer than all others. */
+  void add(KernelRequest change) {
+    all.add(change);
+    index.add(change);
+    queue(change);
+  }
+
+  private void queue(KernelRequest change) {
+    change.progress = KernelRequest.Progress.QUEUED;
+    if (change.isAcknowledged()) {
+      change.replayed = true;
+      replaying.add(change);
+    }
+    enqueue.accept(change);
+  }
+
+  /**
+   * Returns whether a change may be sent now. Otherwise the change waits for an overlapping change,
+   * and is queued again when that change has ended.
+   */
+  boolean takeTurn(KernelRequest change) {
+    List<KernelRequest> others = index.overlapping(change);
+    for (int i = others.size() - 1; i >= 0; i--) {
+      KernelRequest other = others.get(i);
+      if (other.progress == KernelRequest.Progress.IN_FLIGHT
+          || (other.progress == KernelRequest.Progress.QUEUED
+              && other.sequence < change.sequence)) {
+        other.waiters.add(change);
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private void endTurn(KernelRequest change) {
+    replaying.remove(change);
+    change.waiters.forEach(enqueue);
+    change.waiters.clear();
+  }
+
+  /** Records that the node has executed a change. */
+  void applied(KernelRequest change) {
+    change.progress = KernelRequest.Progress.APPLIED;
+    change.firstRefusalMillis = KernelRequest.NEVER;
+    appliedPages += change.pages();
+    if (change.kind != KernelRequest.Kind.WRITE || log.isInReserve(change)) {
+      writeThrough.add(change);
+    } else if (!change.isAcknowledged()) {
+      replies.acknowledge(change);
+    }
+    for (KernelRequest older : index.overlapping(change)) {
+      if (older.sequence < change.sequence && older.isAcknowledged()) {
+        supersede(older, change);
+      }
+    }
+    endTurn(change);
+  }
+
+  private void supersede(KernelRequest older, KernelRequest newer) {
+    boolean hidden =
+        newer.isAcknowledged() && newer.offset <= older.offset && older.end() <= newer.end();
+    if (hidden && older.progress != KernelRequest.Progress.QUEUED) {
+      remove(older, true);
+    } else if (older.progress != KernelRequest.Progress.APPLIED) {
+      log.copyOverlap(newer, older);
+    }
+  }
+
+  /**
+   * Fails a change. An acknowledged write stays in the request log, because the log may hold the
+   * only copy of its data.
+   */
+  void failed(KernelRequest change) {
+    if (change.isAcknowledged()) {
+      change.progress = KernelRequest.Progress.REFUSED;
+      refused.add(change);
+    } else {
+      remove(change, false);
+    }
+    endTurn(change);
+  }
+
+  private void remove(KernelRequest change, boolean success) {
+    if (all.remove(change)) {
+      index.remove(change);
+      refused.remove(change);
+      writeThrough.remove(change);
+      appliedPages -= change.progress == KernelRequest.Progress.APPLIED ? change.pages() : 0;
+      generation += change.replayed ? 1 : 0;
+      replies.finish(change, success);
+    }
+  }
+
+  /** Returns the changes that a flush would cover if it were sent now, oldest first. */
+  List<KernelRequest> flushable() {
+    List<KernelRequest> covered = new ArrayList<>();
+    for (KernelRequest change : all) {
+      if (change.progress == KernelRequest.Progress.APPLIED) {
+        covered.add(change);
+      }
+    }
+    return covered;
+  }
+
+  /** Removes the changes that a successful flush has covered. */
+  void retire(List<KernelRequest> covered) {
+    for (KernelRequest change : covered) {
+      remove(change, true);
+    }
+  }
+
+  /** Queues all changes for the next connection, except those that the array has refused. */
+  void replay() {
+    appliedPages = 0;
+    writeThrough.clear();
+    for (KernelRequest change : all) {
+      change.waiters.clear();
+      if (change.progress != KernelRequest.Progress.REFUSED) {
+        queue(change);
+      }
+    }
+  }
+
+  /** Postpones the replay of the remaining writes until the next flush. */
+  void deferReplay() {
+    List.copyOf(replaying).forEach(this::failed);
+  }
+
+  void retryRefused() {
+    refused.forEach(this::queue);
+    refused.clear();
+  }
+
+  void failWriteThrough() {
+    List.copyOf(writeThrough).forEach(this::failed);
+  }
+
+  /**
+   * Copies the overlapping acknowledged writes into a read's data, and returns those writes. The
+   * copy is needed because the disks may have lost unflushed writes, which only the next flush
+   * would reveal.
+   */
+  List<KernelRequest> overlay(KernelRequest read) {
+    List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
+    if (!writes.isEmpty()) {
+      writes.removeIf(change -> !change.isAcknowledged());
+      writes.forEach(write -> log.copyOverlap(write, read));
+    }
+    return writes;
+  }
+
+  /**
+   * Returns a counter that increases whenever a replayed write leaves the request log. A read must
+   * be repeated if the counter changed while it was in flight, because the read may have missed
+   * that write both on the disks and in the log.
+   */
+  long generation() {
+    return generation;
+  }
+
+  boolean isEmpty() {
+    return all.isEmpty();
+  }
+
+  boolean isReplaying() {
+    return !replaying.isEmpty();
+  }
+
+  boolean hasRefused() {
+    return !refused.isEmpty();
+  }
+
+  boolean hasWriteThrough() {
+    return !writeThrough.isEmpty();
+  }
+
+  boolean isHalfFull() {
+    return appliedPages >= RequestLog.CAPACITY / 2;
+  }
+}

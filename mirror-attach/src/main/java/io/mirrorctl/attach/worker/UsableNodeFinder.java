@@ -1,0 +1,158 @@
+package io.mirrorctl.attach.worker;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.ExportProbe;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.client.NbdPipeline;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/**
+ * Finds a node that admits this client and can reach the array's disks.
+ *
+ * <p>Threading: one search at a time.
+ */
+public final class UsableNodeFinder {
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofMillis(500));
+
+  /** How long a connection must last before the reconnect backoff is reset. */
+  private static final long STABLE_MILLIS = 5_000;
+
+  /** A connection and the index of its node. */
+  public record Found<T>(int node, T connection) {}
+
+  private final WorkerConfig config;
+  private final NbdClientConfig client;
+  private final Env env;
+  private final ArrayUuidVerifier array = new ArrayUuidVerifier();
+  private Duration delay = Duration.ZERO;
+  private long foundMillis;
+
+  UsableNodeFinder(WorkerConfig config, Env env) throws IOException {
+    this.config = config;
+    this.client = clientConfig(config.tls());
+    this.env = env;
+    array.check(config.description());
+  }
+
+  private static NbdClientConfig clientConfig(NbdClientTls tls) {
+    return NbdClientConfig.DEFAULT.withTls(tls).withRetryLimit(Duration.ZERO);
+  }
+
+  /**
+   * Attaches an array for a new client, trying each node once.
+   *
+   * @throws IOException with the first node's error, if no node admits the client
+   */
+  public static Found<NbdDevice> attach(
+      List<NbdUri> nodes, NbdClientTls tls, AttachLock.Client self, Env env)
+      throws IOException, InterruptedException {
+    NbdClientConfig client = clientConfig(tls);
+    var probes =
+        new ParallelNodeProber(
+            nodes.size(), 0, node -> ExportProbe.sizeBytes(nodes.get(node), client, env), env);
+    Map<Integer, IOException> errors = new HashMap<>();
+    while (errors.size() < nodes.size()) {
+      ParallelNodeProber.Result probe = probes.next();
+      if (errors.containsKey(probe.node())) {
+        env.sleep(BACKOFF.max());
+        continue;
+      }
+      try {
+        if (probe.timedOut()) {
+          probe.check();
+        } // If the probe failed for any other reason, try to attach anyway, because that gives a
+          // more precise error.
+        return new Found<>(
+            probe.node(), NbdDevice.attach(nodes.get(probe.node()), client, self, false, env));
+      } catch (IOException e) {
+        errors.put(probe.node(), e);
+      }
+    }
+    IOException first = requireNonNull(errors.remove(0));
+    errors.values().forEach(first::addSuppressed);
+    throw first;
+  }
+
+  /**
+   * Tries the nodes until one of them admits this client again.
+   *
+   * @param first the index of the preferred node
+   * @param deviceBytes the minimum size that the array must have
+   * @param obstacles receives the reason for each failed attempt
+   * @throws IOException if the client is refused permanently
+   */
+  Found<NbdPipeline> reattach(int first, long deviceBytes, Consumer<String> obstacles)
+      throws IOException, InterruptedException {
+    if (env.millis() - foundMillis >= STABLE_MILLIS) {
+      delay = Duration.ZERO;
+    }
+    var probes = new ParallelNodeProber(config.nodes().size(), first, this::sizeAt, env);
+    while (true) {
+      env.sleep(delay);
+      delay = BACKOFF.after(delay);
+      ParallelNodeProber.Result probe = probes.next();
+      try {
+        probe.check();
+        NbdPipeline pipeline = connect(probe.node(), deviceBytes);
+        foundMillis = env.millis();
+        return new Found<>(probe.node(), pipeline);
+      } catch (IOException e) {
+        String reason = String.valueOf(e.getMessage());
+        if (reason.contains(AttachLock.PERMANENT_REFUSAL)) {
+          throw e;
+        }
+        obstacles.accept(reason);
+      }
+    }
+  }
+
+  /** Queries the array's size on a node. Any thread may call this method. */
+  long sizeAt(int node) throws IOException {
+    return ExportProbe.sizeBytes(config.nodes().get(node), client, env);
+  }
+
+  private NbdPipeline connect(int node, long deviceBytes) throws IOException {
+    NbdPipeline pipeline =
+        NbdPipeline.reattach(config.nodes().get(node), client, config.client(), env);
+    try {
+      array.check(pipeline.description());
+    } catch (DeviceException e) {
+      pipeline.detach(); // Otherwise, the other array would stay reserved for this host.
+      throw e;
+    }
+    try {
+      if (pipeline.sizeBytes() < deviceBytes) {
+        throw new IOException(
+            "the size of the array is now %d bytes instead of %d; detach it and attach it again"
+                .formatted(pipeline.sizeBytes(), deviceBytes));
+      }
+      // Test the node with a read, because a node that cannot reach the disks then closes the
+      // connection. The sector is random, because a particular sector may be slow.
+      int sector = pipeline.blockSizes().minimum();
+      pipeline.read(
+          env.random().nextLong(deviceBytes / sector) * sector,
+          ByteBuffer.allocate(sector),
+          _ -> {});
+      pipeline.drain(Timeouts.NODE_REQUEST);
+      return pipeline;
+    } catch (IOException e) {
+      pipeline.close();
+      throw e;
+    }
+  }
+}

@@ -1,0 +1,206 @@
+package io.mirrorctl.cli.attach;
+
+import com.google.common.collect.Iterables;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.DirectoryStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.regex.Pattern;
+
+/**
+ * The systemd configuration that attaches and mounts an array at boot. The configuration consists
+ * of the options of {@code mirrorctl-attach@NAME}, and a mount unit that starts with that service.
+ *
+ * <p>The empty mount point is made immutable, so that programs cannot write to the underlying
+ * directory while the array is not mounted. Unlike an automount, an immutable directory needs no
+ * kernel module.
+ */
+record SystemdMountConfig(HostSystem host, String array) {
+  private static final String UNITS = "/etc/systemd/system/";
+
+  /** The files to install, by path, and the mount point. */
+  record Plan(Map<String, String> files, Optional<Path> directory) {}
+
+  private String service() {
+    return "mirrorctl-attach@" + array + ".service";
+  }
+
+  private String optionsFile() {
+    return "/etc/mirrorctl/attach-" + array + ".env";
+  }
+
+  private String header() {
+    return "# Written by attach --at-boot. To remove it, run: mirrorctl detach %s --forget\n"
+        .formatted(array);
+  }
+
+  /** Returns the files for an attachment with these options. */
+  Plan plan(List<String> options, Optional<Path> directory, String mountOptions) {
+    Map<String, String> files = new LinkedHashMap<>();
+    files.put(optionsFile(), header() + SystemdUnitEscaper.arguments("OPTIONS", options));
+    directory.ifPresent(path ->
+        files.put(
+            UNITS + SystemdUnitEscaper.mountUnit(path),
+            header()
+                + """
+                [Unit]
+                Description=File system on the mirrorctl array %1$s
+                Requires=%2$s
+                After=%2$s
+
+                [Mount]
+                What=/run/mirrorctl/attach/%1$s/device
+                Where=%3$s
+                Options=%4$s
+                # Unmounting writes back all cached data, and may have to wait for other hosts to reboot.
+                TimeoutSec=10min
+
+                [Install]
+                WantedBy=%2$s
+                """
+                    .formatted(
+                        array,
+                        service(),
+                        SystemdUnitEscaper.value(path.toString()),
+                        SystemdUnitEscaper.value(
+                            "_netdev,nofail"
+                                + (mountOptions.isEmpty() ? "" : "," + mountOptions)))));
+    return new Plan(files, directory);
+  }
+
+  /**
+   * Checks that a plan replaces no existing configuration.
+   *
+   * @return whether the plan's files are already installed
+   */
+  boolean check(Plan plan) throws IOException {
+    if (!host.runsSystemd()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "--at-boot requires systemd, which is not running; have your init system run mirrorctl attach %s --foreground --wait"
+              .formatted(array));
+    }
+    if (plan.directory().isPresent() && isInFstab(plan.directory().get())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "/etc/fstab has an entry for %s; remove it, or choose another directory"
+              .formatted(plan.directory().get()));
+    }
+    List<String> own = ownFiles();
+    for (String file : Iterables.concat(own, plan.files().keySet())) {
+      if (host.read(file).filter(text -> !text.equals(plan.files().get(file))).isPresent()) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s exists with other settings and is not overwritten; %s"
+                .formatted(
+                    file,
+                    own.contains(file)
+                        ? "first run mirrorctl detach %s --forget".formatted(array)
+                        : "remove it if it is no longer needed"));
+      }
+    }
+    return own.size() == plan.files().size();
+  }
+
+  private boolean isInFstab(Path directory) throws IOException {
+    String entry =
+        "\\s*[^#\\s]\\S*\\s+"
+            + Pattern.quote(directory.toString().replace(" ", "\\040"))
+            + "/?\\s.*";
+    return host.read("/etc/fstab").orElse("").lines().anyMatch(line -> line.matches(entry));
+  }
+
+  /** Installs and starts the units. The array must not be attached manually. */
+  void install(Plan plan, Consumer<String> notes) throws IOException {
+    if (!check(plan)) {
+      plan.directory().ifPresent(directory -> protect(directory, notes));
+      for (Map.Entry<String, String> file : plan.files().entrySet()) {
+        host.write(file.getKey(), file.getValue());
+        Files.setPosixFilePermissions(
+            host.path(file.getKey()), PosixFilePermissions.fromString("rw-r--r--"));
+        notes.accept("wrote " + file.getKey());
+      }
+    }
+    List<String> command = new ArrayList<>(List.of("systemctl", "enable", "--now", service()));
+    plan.directory().map(SystemdUnitEscaper::mountUnit).ifPresent(command::add);
+    host.programs().run(command);
+  }
+
+  private void protect(Path directory, Consumer<String> notes) {
+    try {
+      host.run("chattr", "+i", directory.toString());
+    } catch (IOException e) {
+      notes.accept(
+          "programs can write to %s while the array is not mounted, because %s"
+              .formatted(directory, e.getMessage()));
+    }
+  }
+
+  /** Returns whether the array is attached at the next boot. */
+  boolean isEnabled() {
+    return Files.isSymbolicLink(host.path(UNITS + "multi-user.target.wants/" + service()));
+  }
+
+  boolean isRunning() {
+    return host.succeeds("systemctl", "is-active", service());
+  }
+
+  boolean exists() throws IOException {
+    return isEnabled() || !ownFiles().isEmpty();
+  }
+
+  /** Reverses {@link #install}. The array must be detached. */
+  void remove(Consumer<String> notes) throws IOException {
+    host.run("systemctl", "disable", "--now", service());
+    for (String file : ownFiles()) {
+      if (file.startsWith(UNITS)) {
+        host.run("systemctl", "disable", file.substring(UNITS.length()));
+        host.read(file)
+            .orElse("")
+            .lines()
+            .filter(line -> line.startsWith("Where="))
+            .forEach(
+                line -> unprotect(line.substring("Where=".length()).replace("%%", "%"), notes));
+      }
+      SizeLimitedFileIo.delete(host.path(file));
+      notes.accept("removed " + file);
+    }
+    host.run("systemctl", "daemon-reload");
+  }
+
+  private void unprotect(String directory, Consumer<String> notes) {
+    try {
+      host.run("chattr", "-i", directory);
+    } catch (IOException e) {
+      notes.accept(e.getMessage());
+    }
+  }
+
+  private List<String> ownFiles() throws IOException {
+    List<String> candidates = new ArrayList<>(List.of(optionsFile()));
+    if (Files.isDirectory(host.path(UNITS))) {
+      try (DirectoryStream<Path> units = Files.newDirectoryStream(host.path(UNITS), "*.mount")) {
+        units.forEach(unit -> candidates.add(UNITS + unit.getFileName()));
+      }
+    }
+    List<String> own = new ArrayList<>();
+    for (String file : candidates) {
+      if (host.read(file).orElse("").startsWith(header())) {
+        own.add(file);
+      }
+    }
+    return own;
+  }
+}

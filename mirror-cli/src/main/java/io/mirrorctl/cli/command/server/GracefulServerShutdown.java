@@ -1,0 +1,41 @@
+package io.mirrorctl.cli.command.server;
+
+import io.mirrorctl.attach.LocalAttachments;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.time.Duration;
+
+/** Stops a node or disk server after the attachments of its host have written back their data. */
+final class GracefulServerShutdown {
+  /**
+   * The time limit for closing the server, after which the server counts as hung. A fixed limit is
+   * needed because the final flushes report no progress.
+   */
+  private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(10);
+
+  private GracefulServerShutdown() {}
+
+  /** Closes the server and exits. This method is called by a shutdown hook. */
+  static void stop(Closeable server, Console console) {
+    stop(server, () -> {}, console);
+  }
+
+  /**
+   * Works like {@link #stop(Closeable, Console)}, and runs a handover before closing the server.
+   */
+  static void stop(Closeable server, Runnable handover, Console console) {
+    Env env = Env.system();
+    ServerLifecycle.end(
+        () -> {
+          try (server) {
+            var extension = ServerLifecycle.extendStopTimeout(() -> true);
+            LocalAttachments.awaitWriteback(env);
+            handover.run();
+            var _ = env.after(CLOSE_TIMEOUT, () -> extension.cancel(false));
+          }
+        },
+        console);
+  }
+}

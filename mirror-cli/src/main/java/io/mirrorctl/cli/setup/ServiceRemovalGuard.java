@@ -1,0 +1,98 @@
+package io.mirrorctl.cli.setup;
+
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
+
+/** A guard that refuses to remove services on which an array or a mount depends. */
+record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node) {
+  void checkNoAttachments() throws IOException {
+    Optional<String> attached =
+        first("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
+    Optional<String> enabled =
+        first(
+                "/etc/systemd/system/multi-user.target.wants",
+                path -> path.getFileName().toString().startsWith("mirrorctl-attach@"))
+            .map(unit -> unit.substring(unit.indexOf('@') + 1, unit.lastIndexOf('.')));
+    Optional<String> array = attached.or(() -> enabled);
+    if (array.isPresent()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "this host attaches %1$s; first run mirrorctl detach %1$s --forget"
+              .formatted(array.get()));
+    }
+  }
+
+  private Optional<String> first(String directory, Predicate<Path> filter) throws IOException {
+    if (!Files.isDirectory(host.path(directory))) {
+      return Optional.empty();
+    }
+    try (Stream<Path> entries = Files.list(host.path(directory))) {
+      return entries.filter(filter).map(path -> path.getFileName().toString()).findFirst();
+    }
+  }
+
+  /** Checks that no array of the cluster has one of these disks as a working member. */
+  void checkUnused(HostSettings settings, List<HostSettings.Export> disks)
+      throws IOException, InterruptedException {
+    if (disks.isEmpty()) {
+      return;
+    }
+    // A node that still waits for ZooKeeper would never reply.
+    if (!host.succeeds("systemctl", "is-active", ConfigurationFiles.NODE_UNIT)) {
+      checkUnreachable(settings, disks);
+      return;
+    }
+    List<String> urls = disks.stream().map(settings::url).toList();
+    for (ArraySummary array : node.status()) {
+      for (ArrayDetail.Member member : members(array.name())) {
+        if (urls.contains(member.path()) && !member.state().equals("faulty")) {
+          throw new CommandException(
+              ExitCode.PROTECTED,
+              "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"
+                  .formatted(array.name(), member.path()));
+        }
+      }
+    }
+  }
+
+  /**
+   * Checks that no other node can be using the disks. This check applies when the local node is not
+   * running and so cannot report which disks are in use.
+   */
+  private void checkUnreachable(HostSettings settings, List<HostSettings.Export> disks)
+      throws CommandException {
+    ClusterHost self = settings.self();
+    for (HostSettings.Export disk : disks) {
+      for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
+        if (!other.equals(self)
+            && network.responds(self.address(), disk.port())
+            && network.responds(other.address(), ClusterHost.NODE_PORT)) {
+          throw new CommandException(
+              ExitCode.PROTECTED,
+              "%1$s may be using %2$s:%3$s, which cannot be checked while the node of this host is not running; run systemctl start %4$s or, if no array needs the disk, systemctl stop mirrorctl-disk@%3$s"
+                  .formatted(other.name(), self.name(), disk.name(), ConfigurationFiles.NODE_UNIT));
+        }
+      }
+    }
+  }
+
+  private List<ArrayDetail.Member> members(String array) throws IOException, InterruptedException {
+    try {
+      return node.ask(new NodeRequest.Detail(array)).members();
+    } catch (CommandException e) {
+      return List.of(); // The array is not running.
+    }
+  }
+}

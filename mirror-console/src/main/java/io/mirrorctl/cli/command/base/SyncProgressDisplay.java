@@ -1,0 +1,40 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.ByteProgress;
+import io.mirrorctl.cli.output.Progress;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+
+/** A helper that shows the progress of a resync, rebuild or check that runs on a node. */
+public final class SyncProgressDisplay {
+  private SyncProgressDisplay() {}
+
+  /**
+   * Sends a request to the node and shows its progress until the response arrives. The progress
+   * display is then closed.
+   */
+  public static <T> T follow(Progress progress, NodeClient node, NodeRequest<T> request)
+      throws IOException, InterruptedException {
+    try (progress) {
+      return node.ask(
+          request,
+          SyncState.class,
+          sync -> progress.at(sync.description(), sync.percent(), speed(sync)));
+    }
+  }
+
+  /** Returns the speed and the estimated remaining time as text. */
+  public static String speed(SyncState sync) {
+    if (sync.node().isPresent()) {
+      return "run mirrorctl status on that node to see the progress";
+    }
+    if (sync.paused()) {
+      return "paused";
+    }
+    String speed = ByteSize.text(sync.bytesPerSecond()) + "/s";
+    return sync.etaSeconds() < 0 ? speed : speed + ", " + ByteProgress.timeLeft(sync.etaSeconds());
+  }
+}

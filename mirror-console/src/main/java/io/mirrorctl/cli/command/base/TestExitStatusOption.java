@@ -1,0 +1,49 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import picocli.CommandLine.Option;
+
+/**
+ * The {@code --test} option of commands that check a state. Without this option, such a command
+ * exits with status 1 both for a problem and for a check that could not be performed, as in the
+ * first release.
+ */
+public final class TestExitStatusOption {
+  @Option(
+      names = "--test",
+      description =
+          "Exit with status 1 only if a problem is found, and with status 3 or 5 if the"
+              + " state cannot be determined.")
+  private boolean given;
+
+  /** The check that a command performs. */
+  @FunctionalInterface
+  public interface Check {
+    ExitCode check(Console console) throws IOException, InterruptedException;
+  }
+
+  /** Returns whether the exit status must distinguish a problem from a failure to check. */
+  public boolean isGiven() {
+    return given;
+  }
+
+  /**
+   * Runs the check. If {@code --test} is given, a check that cannot be performed has a different
+   * exit status than a check that finds a problem.
+   */
+  public ExitCode run(Check look, Console console) throws IOException, InterruptedException {
+    try {
+      return look.check(console);
+    } catch (IOException e) {
+      CommandFailure failure = CommandFailure.of(e);
+      if (!given || failure.code() != ExitCode.FAILED) {
+        throw e;
+      }
+      throw new CommandException(ExitCode.UNKNOWN, failure.text(), e);
+    }
+  }
+}

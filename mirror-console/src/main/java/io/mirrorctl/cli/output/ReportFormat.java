@@ -1,0 +1,22 @@
+package io.mirrorctl.cli.output;
+
+import java.util.List;
+
+/** The output format of reports. */
+public enum ReportFormat {
+  /** Human-readable text. */
+  TEXT,
+  /** JSON: one object, or an array if there is not exactly one report. */
+  JSON,
+  /** Shell variables: one {@code MD_KEY=value} per line, quoted for use with {@code eval}. */
+  EXPORT;
+
+  /** Returns the text of the reports, which ends with a line break unless it is empty. */
+  public String render(List<Report> reports) {
+    return switch (this) {
+      case TEXT -> TextRenderer.render(reports, false);
+      case JSON -> JsonRenderer.render(reports);
+      case EXPORT -> ExportRenderer.render(reports);
+    };
+  }
+}

@@ -1,0 +1,60 @@
+package io.mirrorctl.core;
+
+import io.mirrorctl.core.array.ArrayException;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/**
+ * A translator that adapts error messages to the Java API by replacing command-line flags with Java
+ * methods.
+ */
+public final class ApiErrorMessageRewriter {
+  /** The replacements for creating an array. */
+  public static final ApiErrorMessageRewriter CREATE =
+      new ApiErrorMessageRewriter(
+          Map.of(
+              "--force",
+              "create with NewArray.withForce()",
+              "--size",
+              "NewArray.withSizeBytes",
+              "--verify-reads",
+              "Checksums.Verify.ALL"));
+
+  /**
+   * The pattern for a flag or a complete mirrorctl command. A command is matched as a whole, so
+   * that its flags remain unchanged.
+   */
+  private static final Pattern FLAG = Pattern.compile("\\bmirrorctl [^;,]*|(?<![^ (])--[a-z-]+");
+
+  private final Map<String, String> methods;
+
+  /** Creates a translation from flags to the text that replaces them. */
+  public ApiErrorMessageRewriter(Map<String, String> methods) {
+    this.methods = Map.copyOf(methods);
+  }
+
+  /** Returns the message with every known flag replaced. */
+  public String rewrite(String message) {
+    return FLAG.matcher(message)
+        .replaceAll(
+            flag -> Matcher.quoteReplacement(methods.getOrDefault(flag.group(), flag.group())));
+  }
+
+  /** Returns an exception with the same reason and stack trace, and a rewritten message. */
+  public ArrayException rewrite(ArrayException original) {
+    String message = rewrite(original.getMessage());
+    if (message.equals(original.getMessage())) {
+      return original;
+    }
+    ArrayException rewritten =
+        (original.reason() == ArrayException.Reason.PROTECTED
+                ? ArrayException.refused(message)
+                : ArrayException.failed(message))
+            .withRemedy(ArrayException.remedyOf(original));
+    rewritten.setStackTrace(original.getStackTrace());
+    Arrays.stream(original.getSuppressed()).forEach(rewritten::addSuppressed);
+    return rewritten;
+  }
+}

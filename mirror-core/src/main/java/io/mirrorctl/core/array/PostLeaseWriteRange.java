@@ -1,0 +1,15 @@
+package io.mirrorctl.core.array;
+
+import io.mirrorctl.core.block.SectorRange;
+
+/**
+ * The sectors of a disk that a write may have reached after the writing node was declared dead.
+ *
+ * @param disk the name of the disk on the writing node
+ * @param sectors the sectors of the disk
+ */
+public record PostLeaseWriteRange(String disk, SectorRange sectors) {
+  /** All sectors of all disks. */
+  public static final PostLeaseWriteRange EVERYTHING =
+      new PostLeaseWriteRange("", new SectorRange(0, Long.MAX_VALUE / SectorRange.SECTOR_BYTES));
+}

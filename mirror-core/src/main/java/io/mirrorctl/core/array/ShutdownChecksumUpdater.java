@@ -1,0 +1,93 @@
+package io.mirrorctl.core.array;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The last pass before a node stops, which recomputes the checksums that are out of date. A
+ * checksum page that contains out-of-date checksums is marked on disk, but only this node knows
+ * which of its blocks are affected. Without this pass, all blocks of a marked page would lose their
+ * checksums when the node stops.
+ *
+ * <p>Threading: one thread, after the clients have stopped.
+ */
+final class ShutdownChecksumUpdater {
+  private static final System.Logger LOG =
+      System.getLogger(ShutdownChecksumUpdater.class.getName());
+
+  /**
+   * The time limit of the pass, after which no new window is started. The remaining checksum pages
+   * stay marked as out of date.
+   */
+  private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
+
+  private static final int RANGES_PER_WINDOW = 16;
+
+  private final ChecksumMaintenance work;
+  private final Scrubbing scrubbing;
+  private final ClusterPort cluster;
+  private final Ticker ticker;
+
+  ShutdownChecksumUpdater(
+      ChecksumMaintenance work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
+    this.work = work;
+    this.scrubbing = scrubbing;
+    this.cluster = cluster;
+    this.ticker = ticker;
+  }
+
+  /**
+   * Computes as many checksums as the time limit allows. After a failure, the remaining checksum
+   * pages simply stay marked as out of date.
+   */
+  void run() {
+    if (work.stale(0).isEmpty()) {
+      return;
+    }
+    try (ClusterPort.Permit permit = cluster.beginRepair();
+        Closeable _ = work::endTurn;
+        Closeable _ = () -> permit.announce(List.of())) {
+      work.beginTurn();
+      fill(permit);
+    } catch (IOException e) {
+      LOG.log(
+          System.Logger.Level.INFO, "some checksums will be computed later: {0}", e.getMessage());
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void fill(ClusterPort.Permit permit) throws IOException {
+    long began = ticker.read();
+    List<SectorRange> batch = batch(0, permit.windowSectors());
+    while (!batch.isEmpty() && ticker.read() - began < LIMIT_NANOS) {
+      long end = batch.getLast().end();
+      permit.announce(
+          List.of(ClusterPort.Window.of(new SectorRange(batch.getFirst().start(), end))));
+      for (SectorRange range : batch) {
+        var _ = scrubbing.fill(range);
+      }
+      work.checkpoint();
+      batch = batch(end, permit.windowSectors());
+    }
+  }
+
+  private List<SectorRange> batch(long from, long maxSpan) {
+    List<SectorRange> batch = new ArrayList<>();
+    Optional<SectorRange> next = work.stale(from);
+    while (next.isPresent()
+        && batch.size() < RANGES_PER_WINDOW
+        && (batch.isEmpty() || next.get().end() - batch.getFirst().start() <= maxSpan)) {
+      batch.add(scrubbing.next(next.get().start()).intersection(next.get()));
+      next = work.stale(batch.getLast().end());
+    }
+    return batch;
+  }
+}

@@ -1,0 +1,60 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.ImmutableListMultimap;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * An analysis of which data and metadata of an array may have been overwritten by late writes. A
+ * late write is a write that completed after its node's lease had expired.
+ */
+public final class PostLeaseWriteAnalyzer {
+  private PostLeaseWriteAnalyzer() {}
+
+  /**
+   * Reads the disks before they are assembled, and returns the data and metadata that the late
+   * writes may have damaged.
+   */
+  public static PostLeaseWriteImpact effectsOf(
+      List<PostLeaseWriteRange> late, List<? extends BlockDevice> devices, boolean takenOver)
+      throws IOException {
+    var data = ImmutableListMultimap.<UUID, SectorRange>builder();
+    boolean metadata = false;
+    Set<String> known = devices.stream().map(BlockDevice::name).collect(toImmutableSet());
+    for (BlockDevice device : devices) {
+      List<SectorRange> there =
+          late.stream()
+              .filter(range -> range.disk().equals(device.name()) || !known.contains(range.disk()))
+              .map(PostLeaseWriteRange::sectors)
+              .toList();
+      if (there.isEmpty()) {
+        continue;
+      }
+      Superblock own = CandidateDisk.read(device).superblock();
+      for (SectorRange sectors : there) {
+        metadata |= sectors.start() < own.dataOffset() || sectors.start() >= dataOf(own).end();
+        SectorRange inData = sectors.intersection(dataOf(own));
+        if (!inData.isEmpty()) {
+          data.put(
+              own.deviceUuid(),
+              SectorRange.ofLength(inData.start() - own.dataOffset(), inData.length()));
+        }
+      }
+    }
+    return new PostLeaseWriteImpact(data.build(), metadata, takenOver);
+  }
+
+  private static SectorRange dataOf(Superblock own) {
+    return SectorRange.ofLength(own.dataOffset(), own.size());
+  }
+}

@@ -1,0 +1,319 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayRedo;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.RedoArea;
+import io.mirrorctl.core.format.RedoCodec;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.UUID;
+
+/**
+ * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden
+ * from clients.
+ *
+ * <p>The content of the area is valid as long as the superblocks record that the program that wrote
+ * them maintains the area. Every program updates the superblocks before writing data. While that
+ * record is present, no program that is unaware of the area can therefore have written to the
+ * array.
+ */
+public final class RedoAreaReservation {
+  private static final System.Logger LOG = System.getLogger(RedoAreaReservation.class.getName());
+
+  /** The maximum size of one atomic write: 256 blocks of 4096 bytes. */
+  static final int MAX_WRITE_BYTES = 1 << 20;
+
+  private final ArrayAccessMode access;
+  private final BitmapKind kind;
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final WriteIntentBitmap bitmap;
+  private final SuperblockWriter superblocks;
+  private final ArrayIoPath data;
+  private final ClusterPort cluster;
+  private final UUID uuid;
+  private volatile Optional<RedoArea> area = Optional.empty();
+
+  /** Whether records that are written to the area are valid. */
+  private volatile boolean usable;
+
+  public RedoAreaReservation(
+      ArrayAccessMode access,
+      UUID uuid,
+      BitmapKind kind,
+      MemberChanges members,
+      RangeLock ranges,
+      WriteIntentBitmap bitmap,
+      SuperblockWriter superblocks,
+      ClusterPort cluster,
+      ArrayIoPath data) {
+    this.access = access;
+    this.kind = kind;
+    this.members = members;
+    this.ranges = ranges;
+    this.bitmap = bitmap;
+    this.superblocks = superblocks;
+    this.data = data;
+    this.cluster = cluster;
+    this.uuid = uuid;
+  }
+
+  /** Returns the redo area, or empty if atomic writes are not possible. */
+  Optional<RedoArea> area() {
+    return usable ? area : Optional.empty();
+  }
+
+  /** Implements {@link ArrayRedo#isReserved}. */
+  public boolean isReserved() {
+    return area.isPresent();
+  }
+
+  /** Returns the area that is hidden from clients, whether or not atomic writes are possible. */
+  Optional<RedoArea> hidden() {
+    return area;
+  }
+
+  /**
+   * Throws an exception if the array has a redo area. Called before operations that would move the
+   * end of the array.
+   */
+  public void checkNone() throws ArrayException {
+    if (area.isPresent()) {
+      throw ArrayException.failed(
+          "the end of the array is reserved for the atomic writes of a LUN; release it"
+              + " with mirrorctl target unmap IQN LUN; if the array is no longer a LUN, first"
+              + " map it again with mirrorctl target map IQN ARRAY");
+    }
+  }
+
+  RedoSlot place(RedoArea where, int number) {
+    return new RedoSlot(data, where, number, uuid);
+  }
+
+  /** Returns the area that the label at the end of the array describes. */
+  Optional<RedoArea> find() throws IOException {
+    long at = RedoArea.labelAt(data.wholeBytes());
+    return at <= 0
+        ? Optional.empty()
+        : RedoCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
+  }
+
+  /** Hides the area, which contains no client data, from clients. */
+  void hide(RedoArea found) {
+    area = Optional.of(found);
+    data.limitClientSize(found.start());
+  }
+
+  /** Exposes the whole array to clients again. */
+  void expose() {
+    area = Optional.empty();
+    data.clearClientSizeLimit();
+  }
+
+  /** Returns the number of redo slots needed: one for each node that can use the array. */
+  int placesNeeded() {
+    return kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : 1;
+  }
+
+  /**
+   * Sets whether the content of the redo area is valid, and records the setting in the superblocks
+   * before returning.
+   *
+   * @throws IOException if the area is to become valid while other nodes are using the array, among
+   *     other causes
+   */
+  void keep(boolean value) throws IOException {
+    usable = false;
+    if (value) {
+      cluster.redo(ClusterPort.RedoUse.KEPT);
+    }
+    superblocks.keepsRedo(value);
+    members.change(set -> set);
+    if (value) {
+      use();
+    } else {
+      cluster.redo(ClusterPort.RedoUse.NONE);
+    }
+  }
+
+  /** Starts using an area whose content is already valid. */
+  void use() {
+    usable = cluster.ordersRequests();
+  }
+
+  /**
+   * Stops using the redo area. The content of the area remains valid for the next start, and
+   * nothing is written to the area until then.
+   */
+  void suspendUse() {
+    usable = false;
+  }
+
+  /**
+   * Fills the area with zeroes if this is the last node that uses the array. Must be called after
+   * clients have stopped writing. A zeroed area is recognizably free of client data, even after
+   * another program has used the array.
+   */
+  public void zeroIfLastUser() {
+    boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;
+    if (usable && isLast) {
+      try {
+        fillWithZeroes(area.orElseThrow());
+      } catch (IOException e) {
+        LOG.log(
+            Level.INFO,
+            "{0}: cannot erase the records of old atomic writes: {1}",
+            access.name(),
+            e.getMessage());
+      }
+    }
+  }
+
+  private void fillWithZeroes(RedoArea where) throws IOException {
+    ByteBuffer zeroes = ByteBuffer.allocate(where.mostBytes());
+    for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
+      zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
+      data.continueWrite(at, zeroes);
+    }
+  }
+
+  /** Implements {@link ArrayRedo#create}. */
+  public void create(boolean force) throws IOException {
+    create(force, MAX_WRITE_BYTES);
+  }
+
+  public void create(boolean force, int mostBytes) throws IOException {
+    access.checkWritable();
+    if (usable) {
+      return;
+    }
+    if (area.isPresent()) {
+      throw ArrayException.failed("its atomic writes have failed; stop it and assemble it again");
+    }
+    if (!cluster.ordersRequests()) {
+      throw ArrayException.failed(
+          "several nodes can use the array, and their writes are not serialized; stop"
+              + " it on all nodes, and assemble it with --coherent");
+    }
+    int places = placesNeeded();
+    long bytes = data.wholeBytes();
+    long start = RedoArea.startIn(bytes, places, mostBytes);
+    if (start <= 0) {
+      throw ArrayException.failed(
+          "the array has only %d bytes and is too small for atomic writes".formatted(bytes));
+    }
+    boolean made = false;
+    try {
+      cluster.redo(ClusterPort.RedoUse.CHANGING);
+      initializeArea(new RedoArea(start, places, mostBytes), force);
+      made = true;
+    } finally {
+      if (!made) {
+        cluster.redo(ClusterPort.RedoUse.NONE);
+      }
+    }
+    keep(true); // Even if this call fails, nodes that are unaware of the area cannot join.
+    if (data.wholeBytes() != bytes) { // From this point on, the size cannot change.
+      erase();
+      throw ArrayException.failed("the size of the array has changed meanwhile; try again");
+    }
+  }
+
+  private void initializeArea(RedoArea made, boolean force) throws IOException {
+    long start = made.start();
+    try (var _ = ranges.acquire(rangeFrom(start))) {
+      if (!force) {
+        OptionalLong used = firstData(made.start(), made.end());
+        if (used.isPresent()) {
+          throw ArrayException.refused(
+              ("atomic writes take the last %d bytes of the array, and there is data at byte"
+                      + " %d; map the array without --atomic, or move that data first: --force"
+                      + " overwrites it, and the data in that area is lost")
+                  .formatted(made.end() - start, used.getAsLong()));
+        }
+      }
+      boolean done = false;
+      data.limitClientSize(start);
+      try {
+        for (int number = 0; number < made.places(); number++) {
+          place(made, number).clear();
+        }
+        label(made, true);
+        area = Optional.of(made);
+        done = true;
+      } finally {
+        if (!done) {
+          data.clearClientSizeLimit();
+        }
+      }
+    }
+  }
+
+  private static SectorRange rangeFrom(long offset) {
+    return new SectorRange(offset / SectorRange.SECTOR_BYTES, Long.MAX_VALUE);
+  }
+
+  /** Returns whether the area contains nothing but its label. */
+  boolean isEmpty(RedoArea where) throws IOException {
+    return firstData(where.start(), where.label()).isEmpty();
+  }
+
+  /** Returns the offset of the first block that contains a nonzero byte. */
+  private OptionalLong firstData(long from, long to) throws IOException {
+    for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
+      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoSlot.ZEROES)) {
+        return OptionalLong.of(at);
+      }
+    }
+    return OptionalLong.empty();
+  }
+
+  private void label(RedoArea where, boolean isThere) throws IOException {
+    ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
+    if (isThere) {
+      RedoCodec.encodeInto(label, where, uuid);
+    }
+    data.continueWrite(where.label(), label);
+  }
+
+  /** Implements {@link ArrayRedo#erase}. */
+  public void erase() throws IOException {
+    if (area.isEmpty() || access.isReadOnly()) {
+      return;
+    }
+    RedoArea gone = area.get();
+    boolean erased = false;
+    try {
+      cluster.redo(ClusterPort.RedoUse.CHANGING);
+      erase(gone);
+      erased = true;
+    } finally {
+      if (!erased) {
+        cluster.redo(ClusterPort.RedoUse.KEPT);
+      }
+    }
+    keep(false);
+  }
+
+  private void erase(RedoArea gone) throws IOException {
+    try (var _ = ranges.acquire(rangeFrom(gone.start()))) {
+      usable = false;
+      fillWithZeroes(gone);
+      // The label is erased last, because the area exists for as long as its label does.
+      label(gone, false);
+      expose();
+    }
+  }
+}

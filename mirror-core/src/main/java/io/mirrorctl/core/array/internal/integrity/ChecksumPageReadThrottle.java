@@ -1,0 +1,44 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.base.Ticker;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A throttle that limits the time that random client reads spend on loading checksum pages that are
+ * not cached.
+ *
+ * <p>Threading: any thread.
+ */
+final class ChecksumPageReadThrottle {
+  /** The number of pages that are read together when the following ones will be needed too. */
+  static final int READ_AHEAD = 16;
+
+  /** The divisor that limits page reads to 1/SHARE of the elapsed time. */
+  private static final int SHARE = 20;
+
+  private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);
+
+  private final Ticker ticker;
+  private volatile long pausedUntil;
+
+  ChecksumPageReadThrottle(Ticker ticker) {
+    this.ticker = ticker;
+    this.pausedUntil = ticker.read();
+  }
+
+  /** Returns whether a page may be read now. */
+  boolean permits() {
+    return ticker.read() - pausedUntil >= 0;
+  }
+
+  /** Records the start of a read, and returns the argument for {@link #end}. */
+  long begin() {
+    long began = ticker.read();
+    pausedUntil = began + MIN_PAUSE_NANOS;
+    return began;
+  }
+
+  void end(long began) {
+    pausedUntil = began + Math.max(MIN_PAUSE_NANOS, SHARE * (ticker.read() - began));
+  }
+}

@@ -1,0 +1,178 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.ReadChecksumCache;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The verification of reads on a shared array, which has up to three steps:
+ *
+ * <ol>
+ *   <li>The data is returned if it matches the cached checksum (its {@linkplain ReadChecksumCache
+ *       hint}), or if no checksum is cached.
+ *   <li>Otherwise the members are compared. If the members agree, another node has written the
+ *       block.
+ *   <li>If the members differ in two comparisons, the block is <em>disputed</em>. Only then does
+ *       the read take cluster locks, which stop all writes to the block while the {@link
+ *       ChecksumVerifier} determines the correct copy.
+ * </ol>
+ *
+ * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
+ *
+ * <p>Threading: any thread.
+ */
+final class ClusteredReadVerifier {
+  private static final int COMPARISONS = 2;
+
+  private final ChecksumTable table;
+  private final ChecksumStorage storage;
+  private final ReadChecksumCache hints;
+  private final MemberComparison comparison;
+  private final ChecksumPageReadThrottle throttle;
+
+  ClusteredReadVerifier(
+      ChecksumTable table,
+      ChecksumStorage storage,
+      ReadChecksumCache hints,
+      MemberComparison comparison,
+      ChecksumPageReadThrottle throttle) {
+    this.table = table;
+    this.storage = storage;
+    this.hints = hints;
+    this.comparison = comparison;
+    this.throttle = throttle;
+  }
+
+  /**
+   * Returns whether checksum pages have to be read before a range can be verified. This method does
+   * not block.
+   *
+   * @param always whether the range is to be verified at any cost
+   */
+  boolean needsPages(SectorRange range, boolean always) {
+    ChecksumArea area = table.area();
+    return (always || range.lengthBytes() >= BLOCK_BYTES)
+        && comparison.isPossible()
+        && !hints.has(area.firstPage(range), area.endPage(range))
+        && (always || readsAhead(range) || throttle.permits());
+  }
+
+  private boolean readsAhead(SectorRange range) {
+    int first = table.area().firstPage(range);
+    return table.area().pages() <= hints.capacity() || hints.has(first - 1, first);
+  }
+
+  private void readPages(SectorRange range) throws IOException {
+    ChecksumArea area = table.area();
+    int page = area.firstPage(range);
+    int limit =
+        Math.min(
+            area.pages(), page + (readsAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD : 1));
+    int end = area.endPage(range);
+    while (end < limit && !hints.has(end, end + 1)) {
+      end++;
+    }
+    long began = throttle.begin();
+    for (ChecksumStorage.StoredPage found : storage.readPages(page, end - page, true)) {
+      hints.put(page++, found.newest());
+    }
+    throttle.end(began);
+  }
+
+  /**
+   * Returns the blocks whose data does not match their cached checksums (step 1). This method does
+   * not block.
+   */
+  List<Long> suspects(long offset, ByteBuffer data) {
+    BlockChecksums expected = hints.of(SectorRange.coveringBytes(offset, data.remaining()));
+    if (expected.isEmpty() || !comparison.isPossible()) {
+      return List.of();
+    }
+    BlockChecksums actual = BlockChecksums.of(offset, data);
+    List<Long> suspects = new ArrayList<>(0);
+    for (long block = actual.first(); block < actual.end(); block++) {
+      if (expected.contradicts(actual, block) && !table.isWritten(block)) {
+        suspects.add(block);
+      }
+    }
+    return suspects;
+  }
+
+  /**
+   * Checks data against the cached checksums, and compares the members if a block does not match
+   * (steps 1 and 2). If the members agree, their copy replaces the suspect data. The data must not
+   * exceed {@code ReadBalancingStrategy.UNIT_BYTES}.
+   *
+   * @param always whether to verify at any cost, including blocks that the data covers only partly
+   * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
+   */
+  Optional<SectorRange> disputed(long offset, ByteBuffer data, boolean always) throws IOException {
+    SectorRange blocks = SectorAlignmentAdapter.blocks(offset, data.remaining());
+    if (needsPages(SectorRange.coveringBytes(offset, data.remaining()), always)) {
+      readPages(blocks);
+    }
+    boolean hasPartialBlocks =
+        always
+            && blocks.lengthBytes() > data.remaining()
+            && comparison.isPossible()
+            && !hints.of(blocks).isEmpty();
+    if (!hasPartialBlocks) {
+      List<Long> suspects = suspects(offset, data);
+      if (suspects.isEmpty()) {
+        return Optional.empty();
+      }
+      blocks =
+          SectorRange.coveringBytes(
+              suspects.getFirst() * BLOCK_BYTES,
+              (suspects.getLast() - suspects.getFirst() + 1) * BLOCK_BYTES);
+    }
+    for (int attempt = 0; attempt < COMPARISONS; attempt++) {
+      Optional<ByteBuffer> common = comparison.commonData(blocks);
+      if (common.isPresent()) {
+        suspects(blocks.startBytes(), common.get()).forEach(hints::outdate);
+        copyOverlap(blocks.startBytes(), common.get(), offset, data);
+        return Optional.empty();
+      }
+    }
+    return Optional.of(blocks);
+  }
+
+  /**
+   * Suspends verification for a while for the disputed blocks in which the members still differ, so
+   * that further reads of those blocks take no locks. This method is called at the end of step 3,
+   * while the cluster locks are still held.
+   */
+  void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
+    if (comparison.commonData(blocks).isPresent()) {
+      return;
+    }
+    for (long at = blocks.startBytes();
+        at < blocks.startBytes() + blocks.lengthBytes();
+        at += BLOCK_BYTES) {
+      if (comparison.commonData(SectorRange.coveringBytes(at, BLOCK_BYTES)).isEmpty()) {
+        hints.mute(at / BLOCK_BYTES);
+      }
+    }
+  }
+
+  private static void copyOverlap(
+      long fromOffset, ByteBuffer from, long intoOffset, ByteBuffer into) {
+    long start = Math.max(fromOffset, intoOffset);
+    long end = Math.min(fromOffset + from.remaining(), intoOffset + into.remaining());
+    into.put(
+        into.position() + (int) (start - intoOffset),
+        from,
+        (int) (start - fromOffset),
+        (int) (end - start));
+  }
+}

@@ -1,0 +1,194 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.IntStream;
+
+/**
+ * A reconciler that compares the in-sync members before a range is copied. The reconciler writes
+ * the data that {@link RepairSourceSelector} selects to the member that will be the source of the
+ * copy. If no valid checksum confirms the choice, the sectors are first listed as uncertain in the
+ * {@link DamageLog}, and the other copies are archived.
+ *
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
+ * resync window.
+ */
+public final class MemberCopyReconciler {
+  /** Identifies the member that serves reads of a range. */
+  public interface Reader {
+    Optional<MirrorLeg> of(SectorRange range) throws IOException;
+  }
+
+  /** Receives the selected data, which is valid only during the call. */
+  public interface Outcome {
+    void accept(long offset, ByteBuffer data);
+  }
+
+  private final WriteIntentBitmap bitmap;
+  private final DamageLog damage;
+  private final boolean isShared;
+
+  /**
+   * The checksum pages that were never stored and cover chunks that await a resync. Caching this
+   * fact avoids repeated page reads on a new array. Guarded by this.
+   */
+  private final BitSet blankPages = new BitSet();
+
+  MemberCopyReconciler(WriteIntentBitmap bitmap, DamageLog damage, boolean isShared) {
+    this.bitmap = bitmap;
+    this.damage = damage;
+    this.isShared = isShared;
+  }
+
+  /** Returns whether the range is known never to have had checksums. Does not block. */
+  synchronized boolean isBlank(ChecksumComponents kept, SectorRange range) {
+    return IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
+        .allMatch(blankPages::get);
+  }
+
+  public synchronized void setBlank(ChecksumComponents kept, SectorRange range, boolean blank) {
+    IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
+        .forEach(page -> blankPages.set(page, blank));
+  }
+
+  /**
+   * Reconciles a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. Blocks that no member
+   * can read are skipped, and so are ranges that await their first checksums.
+   *
+   * @param equalizes whether the in-sync members are made equal even if no valid checksum
+   *     identifies the correct copy
+   */
+  public void reconcile(
+      ChecksumComponents kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
+      throws IOException {
+    boolean untracked = bitmap.hasUntrackedWrites(range);
+    if (untracked && isBlank(kept, range)) {
+      return;
+    }
+    var lastKnown = LastKnownChecksums.read(kept, range);
+    if (untracked && lastKnown.isBlank()) {
+      setBlank(kept, range, true);
+      return;
+    }
+    ChecksumVerifier verifier = kept.verifier();
+    try (MemberImages copies = verifier.read(range)) {
+      if (copies.images().isEmpty()) {
+        return;
+      }
+      MirrorLeg source = copies.legOf(reader.of(range));
+      ChecksumVerifier.Evaluation evaluation = verifier.evaluate(copies);
+      verifier.repair(copies, evaluation);
+      if (!copies.areEqual()) {
+        chooseWithoutProof(verifier, copies, source, lastKnown, equalizes);
+        verifier.record(copies, evaluation.values());
+      }
+      if (damage.isListed(range)) {
+        unlistRestored(copies, source, lastKnown);
+      }
+      if (untracked && !isShared) {
+        listReturningCopies(verifier, copies, lastKnown.unmarked());
+      }
+      outcome.accept(range.startBytes(), copies.images().get(source));
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      if (range.lengthBytes() > BLOCK_BYTES) {
+        for (long block : ChecksumBlockUnits.within(range)) {
+          reconcile(kept, ChecksumBlockUnits.sectorsOf(block), reader, equalizes, outcome);
+        }
+      }
+    }
+  }
+
+  /**
+   * Removes blocks from the list of damaged sectors if they now match their last known checksum.
+   */
+  private void unlistRestored(MemberImages copies, MirrorLeg source, LastKnownChecksums lastKnown) {
+    BlockChecksums actual =
+        BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
+    damage.compared(
+        BadBlockLog.EMPTY,
+        ChecksumBlockUnits.where(
+            copies.range(), block -> actual.get(block) == lastKnown.get(block)),
+        BadBlockLog.EMPTY,
+        BadBlockLog.EMPTY);
+  }
+
+  private void chooseWithoutProof(
+      ChecksumVerifier verifier,
+      MemberImages copies,
+      MirrorLeg reader,
+      LastKnownChecksums lastKnown,
+      boolean equalizes)
+      throws IOException {
+    // The member that serves reads must win if a client may have read its copy. On a shared array,
+    // other nodes keep reading during a takeover, whereas on a single node ResyncConsistencyGuard
+    // delays
+    // reads. With write-behind, Linux acknowledges writes that only the reading member has, so that
+    // member must win in this case too.
+    boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
+    Map<Long, ByteBuffer> chosen = new HashMap<>();
+    for (long block : ChecksumBlockUnits.within(copies.range())) {
+      if (!copies.areEqualAt(block) && lastKnown.wasCovered(block)) {
+        Map<MirrorLeg, ByteBuffer> candidates = copies.copiesOf(block);
+        chosen.put(
+            block,
+            candidates.get(
+                RepairSourceSelector.withoutProof(
+                    candidates, reader, lastKnown.get(block), mayHaveBeenRead)));
+      }
+    }
+    damage.uncertain(ChecksumBlockUnits.where(copies.range(), chosen::containsKey));
+    for (MirrorLeg leg : copies.images().keySet()) {
+      for (SectorRange run : copies.deviations(leg, chosen)) {
+        damage
+            .discarded()
+            .add(new DiscardedDataArchiver.Copy(leg.member().uuid(), run, copies.slice(leg, run)));
+        if (equalizes) {
+          boolean _ = verifier.replace(copies, leg, run, chosen);
+        }
+      }
+    }
+  }
+
+  /**
+   * Lists as uncertain the blocks in which only a returning member matches the checksum. The
+   * in-sync copy may be corrupt, but it may also have been written just before a restart, so the
+   * returning member's copy must not be chosen.
+   */
+  private void listReturningCopies(
+      ChecksumVerifier verifier, MemberImages copies, BlockChecksums unmarked) throws IOException {
+    List<SectorRange> listed = new ArrayList<>();
+    for (long block : copies.mismatches(unmarked).keySet()) {
+      Map<MirrorLeg, ByteBuffer> returning = verifier.readRecovering(block);
+      RepairSourceSelector.matching(returning, unmarked.get(block))
+          .ifPresent(leg -> {
+            listed.add(ChecksumBlockUnits.sectorsOf(block));
+            damage
+                .discarded()
+                .add(
+                    new DiscardedDataArchiver.Copy(
+                        leg.member().uuid(), listed.getLast(), returning.get(leg)));
+          });
+    }
+    if (!listed.isEmpty()) {
+      damage.uncertain(BadBlockLog.of(listed));
+    }
+  }
+}

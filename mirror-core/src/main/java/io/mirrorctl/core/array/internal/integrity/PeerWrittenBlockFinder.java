@@ -1,0 +1,104 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.List;
+
+/**
+ * A query for the blocks of a shared array that other nodes may have written since the blocks'
+ * checksums were stored. The checksum of such a block must not be used to choose between copies,
+ * because it may match the outdated copy.
+ *
+ * <p>A slot's bitmap bits and outdated-page marks give a superset of the written blocks, in whole
+ * chunks and pages. The slot's node is then queried for the exact blocks. If that node does not
+ * reply, because it is dead, is leaving or runs an earlier release, the superset is used.
+ *
+ * <p>Threading: any thread that is not inside the {@code IoGate}.
+ */
+final class PeerWrittenBlockFinder {
+  private final ClusterPort cluster;
+  private final WriteIntentBitmap bitmap;
+  private final ChecksumStorage storage;
+
+  PeerWrittenBlockFinder(ClusterPort cluster, WriteIntentBitmap bitmap, ChecksumStorage storage) {
+    this.cluster = cluster;
+    this.bitmap = bitmap;
+    this.storage = storage;
+  }
+
+  /**
+   * Returns ranges that include every block of the given range that other nodes may have written.
+   * The caller must hold a resync window for the range. Takeovers are blocked during the call,
+   * because a takeover could move outdated-page marks from an unread slot to a slot that was
+   * already read.
+   */
+  List<SectorRange> in(SectorRange range) throws IOException {
+    List<SectorRange> written = new ArrayList<>();
+    if (cluster.isShared() && !range.isEmpty()) {
+      cluster.exclusively(() -> collect(range, written));
+    }
+    return written;
+  }
+
+  private void collect(SectorRange range, List<SectorRange> written) throws IOException {
+    for (int slot = 0; slot < storage.area().slots(); slot++) {
+      if (slot != cluster.slot()) {
+        written.addAll(writtenBy(slot, range));
+      }
+    }
+  }
+
+  private List<SectorRange> writtenBy(int slot, SectorRange range) throws IOException {
+    // Read the bitmap bits before the outdated-page marks. Otherwise, a sweep between the two reads
+    // would hide a write.
+    List<SectorRange> bound = new ArrayList<>();
+    bound.addAll(dirtyIn(slot, range));
+    bound.addAll(markedIn(slot, range));
+    if (bound.isEmpty()) {
+      return bound;
+    }
+    long first = range.startBytes() / BLOCK_BYTES;
+    long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
+    return cluster
+        .writtenBlocks(slot, first, (int) (end - first))
+        .map(reply -> rangesOf(first, reply))
+        .orElse(bound);
+  }
+
+  private static List<SectorRange> rangesOf(long first, BitSet blocks) {
+    return blocks.stream()
+        .mapToObj(index -> SectorRange.coveringBytes((first + index) * BLOCK_BYTES, BLOCK_BYTES))
+        .toList();
+  }
+
+  private List<SectorRange> dirtyIn(int slot, SectorRange range) throws IOException {
+    BitmapGeometry geometry = bitmap.geometry();
+    return storage.dirtyChunks(slot, geometry.firstChunk(range), geometry.lastChunk(range)).stream()
+        .mapToObj(geometry::chunkRange)
+        .toList();
+  }
+
+  private List<SectorRange> markedIn(int slot, SectorRange range) throws IOException {
+    ChecksumArea area = storage.area();
+    List<SectorRange> marked = new ArrayList<>();
+    var marks = new BitSet();
+    for (int page = area.firstPage(range); page < area.endPage(range); page++) {
+      if (page == area.firstPage(range) || page % MARKS_PER_BLOCK == 0) {
+        marks = storage.readMarks(slot, page / MARKS_PER_BLOCK);
+      }
+      if (marks.get(page % MARKS_PER_BLOCK)) {
+        marked.add(area.rangeOf(page));
+      }
+    }
+    return marked;
+  }
+}

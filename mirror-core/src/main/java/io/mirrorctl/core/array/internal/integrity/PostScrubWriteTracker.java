@@ -1,0 +1,100 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.collect.Range;
+import com.google.common.collect.RangeSet;
+import com.google.common.collect.TreeRangeSet;
+import io.mirrorctl.core.block.SectorRange;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+
+/**
+ * A record of this node's writes to sectors that another node has recently checked for damage. The
+ * other node's findings arrive seconds later, and are obsolete where this node has written in the
+ * meantime. A node finds damage only inside its resync window, so a write after the end of that
+ * window supersedes the findings.
+ *
+ * <p>Threading: any thread; no method blocks.
+ */
+final class PostScrubWriteTracker {
+  /**
+   * The number of sweep intervals for which writes are remembered. A finding takes at most one
+   * sweep to be saved and one sweep to be read.
+   */
+  private static final int SWEEPS = 4;
+
+  /**
+   * The maximum number of written ranges in one interval. Further writes are ignored, which at
+   * worst leaves an obsolete finding listed.
+   */
+  private static final int MAX_RANGES = 4096;
+
+  /**
+   * The resync windows that ended during one sweep interval, and the later writes to their sectors.
+   */
+  private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
+    Interval() {
+      this(TreeRangeSet.create(), TreeRangeSet.create());
+    }
+  }
+
+  /** The recent sweep intervals, newest first. */
+  private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
+
+  private volatile boolean isWatching;
+
+  /** Records that another node has replaced its resync windows. */
+  synchronized void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
+    for (SectorRange range : before) {
+      intervals.getFirst().examined.add(of(range));
+      isWatching = true;
+    }
+    after.forEach(this::examining);
+  }
+
+  /**
+   * Forgets the writes to a range that is being checked, because any new findings there are more
+   * recent than those writes.
+   */
+  synchronized void examining(SectorRange range) {
+    for (Interval interval : intervals) {
+      interval.examined.remove(of(range));
+      interval.written.remove(of(range));
+    }
+  }
+
+  void written(SectorRange range) {
+    if (!isWatching) {
+      return;
+    }
+    synchronized (this) {
+      for (Interval interval : intervals) {
+        if (interval.written.asRanges().size() < MAX_RANGES) {
+          interval.written.addAll(interval.examined.subRangeSet(of(range)));
+        }
+      }
+    }
+  }
+
+  /** Returns the listed sectors that this node has rewritten. */
+  synchronized List<SectorRange> rewrittenAmong(RangeSet<Long> listed) {
+    return intervals.stream()
+        .flatMap(interval -> interval.written.asRanges().stream())
+        .filter(listed::intersects)
+        .map(range -> new SectorRange(range.lowerEndpoint(), range.upperEndpoint()))
+        .toList();
+  }
+
+  /** Starts the next sweep interval. */
+  synchronized void tick() {
+    intervals.addFirst(new Interval());
+    if (intervals.size() > SWEEPS) {
+      intervals.removeLast();
+    }
+    isWatching = intervals.stream().anyMatch(interval -> !interval.examined.isEmpty());
+  }
+
+  private static Range<Long> of(SectorRange range) {
+    return Range.closedOpen(range.start(), range.end());
+  }
+}

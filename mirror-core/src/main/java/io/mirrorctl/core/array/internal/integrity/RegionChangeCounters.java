@@ -1,0 +1,37 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.block.SectorRange;
+import java.util.concurrent.atomic.AtomicLongArray;
+
+/**
+ * Counters for the writes and repairs in each region of an array. A reader compares a range's stamp
+ * before and after a read to prove that nothing changed during the read. Regions share counters, so
+ * a different stamp does not prove that the range changed.
+ *
+ * <p>Threading: any thread; no method blocks.
+ */
+public final class RegionChangeCounters {
+  private static final int COUNTERS = 1024;
+  private static final int REGION_SECTORS = 512;
+
+  private final AtomicLongArray changes = new AtomicLongArray(COUNTERS);
+
+  /** Counts a change to a range. The caller must still hold the range lock. */
+  public void changed(SectorRange range) {
+    for (long region = range.start() / REGION_SECTORS;
+        region * REGION_SECTORS < range.end();
+        region++) {
+      changes.incrementAndGet((int) (region % COUNTERS));
+    }
+  }
+
+  long of(SectorRange range) {
+    long stamp = 0;
+    for (long region = range.start() / REGION_SECTORS;
+        region * REGION_SECTORS < range.end();
+        region++) {
+      stamp += changes.get((int) (region % COUNTERS));
+    }
+    return stamp;
+  }
+}

@@ -1,0 +1,78 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.io.CorruptReadCheck;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/**
+ * A detector for reads that return corrupt data although the member stores the correct data, as
+ * happens with a faulty cable or controller. In such a case, verification reads the block again and
+ * finds nothing to repair. The first read was wrong if verification changes the client's data
+ * although the block was neither written nor repaired in the meantime.
+ *
+ * <p>Threading: any thread.
+ *
+ * @param checksums supplies the active checksums, or empty on a shared array, where another node
+ *     may have written the block
+ */
+public record TransientCorruptionDetector(
+    Supplier<Optional<ChecksumComponents>> checksums,
+    ChecksumIoInterceptor requests,
+    ChecksumVerifier.CorruptionReporter wrongData)
+    implements CorruptReadCheck {
+  /** Records a completed write. The write must still hold its range lock. */
+  public void written(SectorRange range) {
+    if (checksums.get().isPresent()) {
+      wrongData.stamps().changed(range);
+    }
+  }
+
+  /**
+   * Returns the change stamp of a range, with which {@link #verify} detects concurrent writes. The
+   * stamp must be taken before the read starts.
+   */
+  @Override
+  public long stamp(SectorRange range) {
+    return checksums.get().isPresent() ? wrongData.stamps().of(range) : -1;
+  }
+
+  /**
+   * Calls {@link ChecksumIoInterceptor#verify}, and reports each misread block against the member
+   * from which it was read.
+   */
+  @Override
+  public void verify(
+      long offset,
+      ByteBuffer data,
+      boolean rangeHeld,
+      List<ReadMemberSelector.Part> sources,
+      long stamp)
+      throws IOException {
+    if (checksums.get().isEmpty()) {
+      requests.verify(offset, data, rangeHeld);
+      return;
+    }
+    if (!requests.waitsFor(offset, data.remaining()) && requests.passes(offset, data)) {
+      return;
+    }
+    BlockChecksums first = BlockChecksums.of(offset, data);
+    requests.verify(offset, data, rangeHeld);
+    if (stamp(SectorRange.coveringBytes(offset, data.remaining())) != stamp) {
+      return;
+    }
+    BlockChecksums verified = BlockChecksums.of(offset, data);
+    for (ReadMemberSelector.Part part : sources) {
+      ChecksumBlockUnits.where(
+              SectorRange.coveringBytes(part.offset(), part.length()),
+              block -> first.contradicts(verified, block))
+          .ranges()
+          .forEach(run -> wrongData.misread(part.leg().member(), run));
+    }
+  }
+}

@@ -1,0 +1,374 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.DiskRequest;
+import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.BitmapWaiter;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The asynchronous path for client requests. Many requests can be started with a single {@link
+ * Batch#submit}, and no thread blocks while they are in flight. Asynchronous requests follow the
+ * same rules as the blocking requests in {@link ArrayIoPath}. This class does not start a request
+ * that must wait for anything other than the bitmap. A request that fails continues in {@link
+ * ArrayIoPath}, and keeps its range lock and its bitmap bits.
+ *
+ * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
+ * members.
+ */
+public final class AsyncArrayIoPath {
+  /**
+   * The number of I/O threads at which this class stops starting requests. Further requests run on
+   * the threads of the NBD or iSCSI server, which limits the number of those threads.
+   */
+  static final int MAX_THREADS = 256;
+
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final MemberWriteDispatcher writes;
+  private final DiskWatchdog watch;
+  private final ArrayIoPath data;
+  private final IoGate gate;
+  private final ReadRepair repair;
+  private final ReadMemberSelector readers;
+  private final Env env;
+
+  public AsyncArrayIoPath(
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWriteDispatcher writes,
+      DiskWatchdog watch,
+      Env env,
+      ArrayIoPath data,
+      ReadMemberSelector readers) {
+    this.members = members;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.watch = watch;
+    this.data = data;
+    this.gate = gate;
+    this.repair = data.repair();
+    this.readers = readers;
+    this.env = env;
+  }
+
+  /** Starts a request as described in {@link io.mirrorctl.core.block.BlockDevice#start}. */
+  boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    int length = buffer.remaining();
+    if (length == 0 || !data.isAligned(offset, length) || !data.isInside(offset, length)) {
+      return false;
+    }
+    if (watch.threads().get() >= MAX_THREADS) {
+      return false;
+    }
+    if (transfer.isWrite() && !data.guard().partialBlocks(offset, length).isEmpty()) {
+      return false;
+    }
+    boolean started =
+        transfer.isWrite()
+            ? write(batch, offset, buffer, transfer)
+            : read(batch, offset, buffer, transfer);
+    if (started) {
+      data.counted();
+    }
+    return started;
+  }
+
+  private boolean write(Batch batch, long offset, ByteBuffer from, Transfer transfer) {
+    Optional<RangeLock.Hold> held =
+        ranges.tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
+    if (held.isEmpty()) {
+      return false;
+    }
+    var write = new ParallelMemberIo.Write(offset, from, transfer.isDurable());
+    boolean started = false;
+    try {
+      Optional<BitmapTrackedWrite> toCount = data.toCount(write);
+      started =
+          toCount.isPresent() && new Write(held.get(), toCount.get(), write, transfer).start(batch);
+    } finally {
+      if (!started) {
+        write.bytes().unpin();
+        held.get().close();
+      }
+    }
+    return started;
+  }
+
+  /** A write in flight, together with the resources that it holds. */
+  private final class Write implements MemberWrite.Acknowledgement, BitmapWaiter {
+    private final RangeLock.Hold held;
+    private final BitmapTrackedWrite counted;
+    private final ParallelMemberIo.Write write;
+    private final Transfer transfer;
+
+    private Write(
+        RangeLock.Hold held,
+        BitmapTrackedWrite counted,
+        ParallelMemberIo.Write write,
+        Transfer transfer) {
+      this.held = held;
+      this.counted = counted;
+      this.write = write;
+      this.transfer = transfer;
+    }
+
+    /**
+     * Starts the write, or first requests that its bitmap bits be made durable. Returns false if
+     * the write must wait for anything other than the bitmap.
+     */
+    private boolean start(Batch batch) {
+      return counted.tryStart() ? startCounted(batch) : counted.startFirst(batch, this);
+    }
+
+    private boolean startCounted(Batch batch) {
+      boolean started = false;
+      try {
+        started = transfer.mayBegin() && onMembers().start(batch, this);
+      } finally {
+        if (!started) {
+          counted.end(true);
+        }
+      }
+      return started;
+    }
+
+    private MemberWrite onMembers() {
+      return writes.write(
+          counted.range(),
+          MemberWrite.Durable.of(transfer.isDurable()),
+          () -> counted.end(false),
+          write);
+    }
+
+    @Override
+    public void marked(Batch batch) {
+      boolean started = false;
+      try {
+        started = startCounted(batch);
+      } finally {
+        if (!started) {
+          env.ioWhenPossible(this::continueBlocking);
+        }
+      }
+    }
+
+    @Override
+    public void unmarked() {
+      counted.end(true);
+      env.ioWhenPossible(this::continueBlocking);
+    }
+
+    /**
+     * Continues the write on a thread that may block. The range stays locked from the start of the
+     * write until it completes.
+     */
+    private void continueBlocking() {
+      write.bytes().unpin();
+      Transfer.Outcome outcome = Transfer.Outcome.UNFINISHED;
+      try {
+        if (transfer.mayBegin()) {
+          data.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
+          outcome = Transfer.Outcome.DONE;
+        }
+      } catch (IOException e) {
+        outcome = failure(e);
+      } catch (RuntimeException | Error e) { // The writer must always receive a completion.
+        outcome = failure(new IOException("internal error: " + e, e));
+      }
+      held.close();
+      transfer.ended(outcome);
+    }
+
+    @Override
+    public void done() {
+      try {
+        counted.done();
+      } finally {
+        held.close();
+        write.bytes().unpin();
+        transfer.ended(Transfer.Outcome.DONE);
+      }
+    }
+
+    @Override
+    public void failed(IOException cause) {
+      counted.failed(cause);
+      held.close();
+      write.bytes().unpin();
+      transfer.ended(failure(cause));
+    }
+  }
+
+  private static Transfer.Outcome failure(IOException cause) {
+    return new Transfer.Failed(
+        cause instanceof DeviceException e
+            ? e
+            : new DeviceException(IoFailure.OTHER, cause.getMessage(), cause));
+  }
+
+  private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
+    if (into.isReadOnly() || data.verifier().waitsFor(offset, into.remaining())) {
+      return false;
+    }
+    if (!data.readsHoldRanges()) {
+      return read(batch, offset, into, transfer, Optional.empty());
+    }
+    Optional<RangeLock.Hold> held =
+        ranges.tryAcquire(data.verifier().toHold(offset, into.remaining()));
+    if (held.isEmpty()) {
+      return false;
+    }
+    boolean started = false;
+    try {
+      started = read(batch, offset, into, transfer, held);
+    } finally {
+      if (!started) {
+        held.get().close();
+      }
+    }
+    return started;
+  }
+
+  private boolean read(
+      Batch batch, long offset, ByteBuffer into, Transfer transfer, Optional<RangeLock.Hold> held) {
+    if (!gate.tryEnter()) {
+      return false;
+    }
+    boolean started = false;
+    try {
+      long failedBefore = data.failedWrites();
+      MemberSet set = members.current();
+      int length = into.remaining();
+      ReadMemberSelector.Part part = readers.parts(set, offset, length, 1, false).getFirst();
+      Member member = part.leg().member();
+      if (part.length() == length
+          && !data.guard().awaitsResync(SectorRange.coveringBytes(offset, length))
+          && member.fitsOneRequest(offset, length)
+          && transfer.mayBegin()) {
+        Read read = new Read(set, part, failedBefore, into, transfer, held);
+        member.reading(offset, into, readers.hasAlternative(set, part)).submit(batch, false, read);
+        started = true;
+      }
+    } catch (IOException e) {
+      return false; // The blocking read will report the same error.
+    } finally {
+      if (!started) {
+        gate.exit();
+      }
+    }
+    return started;
+  }
+
+  /** A read in flight, which has entered the {@link IoGate} and leaves it on completion. */
+  private final class Read implements DiskRequest.CompletionListener {
+    private final MemberSet set;
+    private final ReadMemberSelector.Part part;
+    private final long failedBefore;
+    private final SectorRange range;
+    private final long stamp;
+    private final ByteBuffer into;
+    private final Transfer transfer;
+
+    /** The range lock, if reads lock their ranges. */
+    private final Optional<RangeLock.Hold> held;
+
+    private Read(
+        MemberSet set,
+        ReadMemberSelector.Part part,
+        long failedBefore,
+        ByteBuffer into,
+        Transfer transfer,
+        Optional<RangeLock.Hold> held) {
+      this.set = set;
+      this.part = part;
+      this.failedBefore = failedBefore;
+      this.range = SectorRange.coveringBytes(part.offset(), part.length());
+      this.stamp = data.misreads().stamp(range);
+      this.into = into;
+      this.transfer = transfer;
+      this.held = held;
+    }
+
+    private void end(Transfer.Outcome outcome) {
+      held.ifPresent(RangeLock.Hold::close);
+      transfer.ended(outcome);
+    }
+
+    @Override
+    public void ended(@Nullable Throwable failure) {
+      boolean good;
+      try {
+        good = failure == null && !mayBeUndone();
+      } finally {
+        gate.exit();
+      }
+      if (good && data.verifier().passes(part.offset(), into)) {
+        end(Transfer.Outcome.DONE);
+      } else {
+        env.ioWhenPossible(() -> end(completeBlocking(failure, good)));
+      }
+    }
+
+    /**
+     * Returns whether the data that was read may still be rolled back. The order of the checks
+     * matters, because a failed write marks its range for resync before it stops being counted as
+     * in flight.
+     */
+    private boolean mayBeUndone() {
+      try {
+        return data.isRaced(set, part, failedBefore)
+            || (held.isEmpty() && data.mayHaveSeenWrite(range, failedBefore))
+            || (members.isUnsettled() && readers.mayBeUndone(set, part));
+      } catch (IOException e) {
+        return true;
+      }
+    }
+
+    /**
+     * Completes the read on a thread that may block.
+     *
+     * @param isRead whether the data has been read and only remains to be verified
+     */
+    private Transfer.Outcome completeBlocking(@Nullable Throwable thrown, boolean isRead) {
+      try {
+        if (isRead) {
+          data.misreads().verify(part.offset(), into, held.isPresent(), List.of(part), stamp);
+        } else if (thrown != null && !(thrown instanceof LateException)) {
+          repair.read(
+              ParallelMemberIo.Failure.of(part.leg(), thrown),
+              part.offset(),
+              into.slice(),
+              held.isPresent());
+          data.verifier().verify(part.offset(), into, held.isPresent());
+        } else {
+          data.read(part.offset(), into.duplicate(), held.isPresent());
+        }
+        if (held.isPresent() && data.verifier().verifyHeld(held.get(), part.offset(), into)) {
+          data.read(part.offset(), into.duplicate(), true);
+        }
+        return Transfer.Outcome.DONE;
+      } catch (IOException e) {
+        return failure(e);
+      } catch (RuntimeException | Error e) { // The reader must always receive a completion.
+        return failure(new IOException("internal error: " + e, e));
+      }
+    }
+  }
+}

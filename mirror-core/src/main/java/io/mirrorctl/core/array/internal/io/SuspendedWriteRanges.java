@@ -1,0 +1,205 @@
+package io.mirrorctl.core.array.internal.io;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.InterruptedIOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BiConsumer;
+
+/**
+ * Tracks the ranges that other nodes are copying (their resync windows), so that this node does not
+ * write to those ranges (invariant I3). The list also tracks this node's writes in flight, so that
+ * the node can report when they have completed. Checking for a resync window and registering a
+ * write as in flight are one atomic step; otherwise, a window could be announced between the two.
+ *
+ * <p>Contract: from the return of {@link #suspend} until the next call for the same slot, no
+ * registered write overlaps that slot's windows. A thread with a registered write may wait only for
+ * the members that it accesses. Before the thread waits for anything else, such as the recording of
+ * a member failure, it must deregister the write.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+public final class SuspendedWriteRanges {
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition changed = lock.newCondition();
+  private final Map<Integer, List<SectorRange>> windows = new HashMap<>();
+  private final List<SectorRange> inFlight = new ArrayList<>();
+  private final List<Waiter> waiting = new ArrayList<>();
+  private final boolean shared;
+  private final Ticker ticker;
+  private String closed;
+  private volatile BiConsumer<List<SectorRange>, List<SectorRange>> listener = (_, _) -> {};
+
+  /** A waiting write. Instances are compared by identity. */
+  private static final class Waiter {
+    private final SectorRange range;
+    private final long since;
+
+    private Waiter(SectorRange range, long since) {
+      this.range = range;
+      this.since = since;
+    }
+  }
+
+  /**
+   * Creates an empty list.
+   *
+   * @param shared whether other nodes use the array; if not, writes are never registered
+   */
+  public SuspendedWriteRanges(boolean shared, Ticker ticker) {
+    this.shared = shared;
+    this.ticker = ticker;
+  }
+
+  /** Sets the listener that receives a node's old and new windows. The listener must not block. */
+  public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
+    listener = receiver;
+  }
+
+  /** Returns whether other nodes may copy ranges of the array. */
+  boolean isShared() {
+    return shared;
+  }
+
+  /**
+   * Registers a write as in flight unless its range overlaps a window, and returns whether it was
+   * registered.
+   */
+  public boolean tryEnter(SectorRange range) {
+    if (!shared) {
+      return true;
+    }
+    lock.lock();
+    try {
+      if (isSuspended(range)) {
+        return false;
+      }
+      inFlight.add(range);
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  public void exit(SectorRange range) {
+    if (!shared) {
+      return;
+    }
+    lock.lock();
+    try {
+      inFlight.remove(range);
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Waits until no window overlaps the range. A new window may cover the range again before the
+   * caller's next step.
+   */
+  void awaitFree(SectorRange range) throws DeviceException, InterruptedIOException {
+    lock.lock();
+    var waiter = new Waiter(range, ticker.read());
+    waiting.add(waiter);
+    try {
+      while (isSuspended(range)) {
+        if (closed != null) {
+          throw new DeviceException(IoFailure.CLOSED, closed);
+        }
+        changed.await();
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while another node is copying " + range);
+    } finally {
+      waiting.remove(waiter);
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns the writes that are waiting, grouped by the node that they wait for. The list is empty
+   * if no write is waiting.
+   */
+  public List<ArrayWait> waits() {
+    lock.lock();
+    try {
+      List<ArrayWait> waits = new ArrayList<>();
+      windows.forEach((slot, ranges) -> {
+        List<Waiter> behind =
+            waiting.stream().filter(waiter -> overlaps(waiter.range, ranges)).toList();
+        if (!behind.isEmpty()) { // The waiters are in order of arrival.
+          long nanos = ticker.read() - behind.getFirst().since;
+          waits.add(
+              new ArrayWait.Suspended(slot, behind.size(), TimeUnit.NANOSECONDS.toMillis(nanos)));
+        }
+      });
+      return waits;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns the ranges that other nodes are copying, by slot. */
+  public Map<Integer, List<SectorRange>> windows() {
+    lock.lock();
+    try {
+      return new TreeMap<>(windows);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Sets the ranges that the node in the given slot is copying, and waits until this node has no
+   * write in flight in those ranges.
+   */
+  public void suspend(int slot, List<SectorRange> ranges) {
+    lock.lock();
+    try {
+      listener.accept(windows.getOrDefault(slot, List.of()), ranges);
+      if (ranges.isEmpty()) {
+        windows.remove(slot);
+      } else {
+        windows.put(slot, List.copyOf(ranges));
+      }
+      changed.signalAll();
+      while (inFlight.stream().anyMatch(range -> overlaps(range, ranges))) {
+        changed.awaitUninterruptibly();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Makes every current and future wait fail with the given reason. */
+  void fail(String reason) {
+    lock.lock();
+    try {
+      closed = reason;
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private boolean isSuspended(SectorRange range) {
+    return !windows.isEmpty()
+        && windows.values().stream().anyMatch(ranges -> overlaps(range, ranges));
+  }
+
+  private static boolean overlaps(SectorRange range, List<SectorRange> ranges) {
+    return ranges.stream().anyMatch(range::overlaps);
+  }
+}

@@ -1,0 +1,105 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+
+/**
+ * A new disk that is being added to an array. While the disk is announced to other nodes, it
+ * carries a temporary superblock that lists no members, so that those nodes can recognize it. If
+ * the disk does not become a member, the previous content of the superblock's location is restored.
+ */
+public final class DiskBeingAdded {
+  private final Member member;
+  private final byte[] before;
+
+  private DiskBeingAdded(Member member, byte[] before) {
+    this.member = member;
+    this.before = before;
+  }
+
+  /**
+   * Returns an incoming disk that no other node has to find, and that therefore needs no
+   * announcement.
+   */
+  static DiskBeingAdded unannounced(Member member) {
+    return new DiskBeingAdded(member, new byte[0]);
+  }
+
+  /**
+   * Writes the announcement, a temporary superblock by which other nodes find the disk.
+   *
+   * @param again whether the disk carries an announcement from a dead node, which must not be
+   *     restored later
+   */
+  static DiskBeingAdded show(Member member, boolean again) throws IOException {
+    byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
+    member.device().read(superblockOffset(member), ByteBuffer.wrap(before));
+    var announced = new DiskBeingAdded(member, again ? new byte[before.length] : before);
+    announced.show();
+    return announced;
+  }
+
+  public Member member() {
+    return member;
+  }
+
+  /** Changes the device number, and updates the announcement if there is one. */
+  void number(int next) throws IOException {
+    member.superblock(member.superblock().toBuilder().devNumber(next).build());
+    if (isAnnounced()) {
+      show();
+    }
+  }
+
+  /** Rejects the disk if another program has overwritten the announcement. */
+  void check() throws IOException {
+    if (isAnnounced() && !isAnnouncementIntact()) {
+      throw ArrayException.failed(
+          member + " was modified by another process while it was being announced");
+    }
+  }
+
+  /**
+   * Restores the block that the announcement replaced, unless another program has overwritten it
+   * since.
+   */
+  public void withdrawAnnouncement() throws IOException {
+    if (isAnnounced() && isAnnouncementIntact()) {
+      member
+          .device()
+          .write(superblockOffset(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);
+    }
+  }
+
+  private boolean isAnnounced() {
+    return before.length > 0;
+  }
+
+  private boolean isAnnouncementIntact() throws IOException {
+    Superblock own;
+    try {
+      own = CandidateDisk.read(member.device()).superblock();
+    } catch (ArrayException another) {
+      return false;
+    }
+    return SuperblockWriter.isAnnouncement(own)
+        && own.setUuid().equals(member.superblock().setUuid())
+        && own.deviceUuid().equals(member.uuid());
+  }
+
+  private void show() throws IOException {
+    SuperblockWriter.store(member.device(), member.superblock());
+  }
+
+  private static long superblockOffset(Member member) {
+    return member.superblock().superOffset() * SectorRange.SECTOR_BYTES;
+  }
+}

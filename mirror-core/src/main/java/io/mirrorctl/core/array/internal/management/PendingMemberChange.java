@@ -1,0 +1,196 @@
+package io.mirrorctl.core.array.internal.management;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The state that this node has prepared for a membership or size change that another node is about
+ * to make. The state has three parts: incoming disks that are open on this node but are not members
+ * yet, the numbers of the members to be removed, and the new end of the array.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+public final class PendingMemberChange {
+
+  /**
+   * How long to wait for writes in flight beyond the array's new end. This timeout is shorter than
+   * the time that other nodes wait for this node's response.
+   */
+  private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  private final DiskWatchdog watch;
+  private final Env env;
+  private final List<Member> incoming = new ArrayList<>();
+  private final Set<Integer> leaving = new HashSet<>();
+
+  /** The range lock that blocks writes beyond the array's new end. */
+  private Optional<RangeLock.Hold> cut = Optional.empty();
+
+  private boolean closed;
+
+  public PendingMemberChange(DiskWatchdog watch, Env env) {
+    this.watch = watch;
+    this.env = env;
+  }
+
+  /**
+   * Takes ownership of a disk that is to become a member of the array.
+   *
+   * @param unit the size in bytes of the array's smallest request
+   * @throws IOException if the disk is not the announced disk, does not fit, or cannot be read; the
+   *     caller then still owns the disk
+   */
+  public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
+      throws IOException {
+    CandidateDisk candidate = CandidateDisk.read(disk);
+    Superblock own = candidate.superblock();
+    Superblock any = set.legs().getFirst().member().superblock();
+    if (!own.setUuid().equals(any.setUuid()) || !own.deviceUuid().equals(device)) {
+      throw ArrayException.failed(disk.name() + " is not the disk that was announced");
+    }
+    DiskCompatibility.checkBlocks(disk, any.logicalBlockSize());
+    DiskCompatibility.checkCapacity(disk, own.dataOffset(), set.sizeSectors(), unit);
+    boolean taken =
+        set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
+    if (taken) {
+      throw ArrayException.failed(
+          "number %d belongs to another member on this node".formatted(number));
+    }
+    Member member = Member.of(candidate, watch);
+    member.superblock(own.toBuilder().devNumber(number).build());
+    List<Member> left = new ArrayList<>();
+    synchronized (this) {
+      if (closed) {
+        throw ArrayException.failed("the array is closed");
+      }
+      // Drop disks that were announced earlier but never became members.
+      for (Member other : List.copyOf(incoming)) {
+        if (other.devNumber() == number || other.uuid().equals(device)) {
+          incoming.remove(other);
+          left.add(other);
+        }
+      }
+      incoming.add(member);
+    }
+    close(left);
+  }
+
+  /**
+   * Returns whether the disk has been attached with the given number and is not yet in the set of
+   * members.
+   */
+  public synchronized boolean has(int number, UUID device) {
+    return incoming.stream()
+        .anyMatch(member -> member.devNumber() == number && member.uuid().equals(device));
+  }
+
+  public synchronized ImmutableList<Member> incoming() {
+    return ImmutableList.copyOf(incoming);
+  }
+
+  public synchronized void leave(int number) {
+    leaving.add(number);
+  }
+
+  public synchronized boolean isLeaving(int number) {
+    return leaving.contains(number);
+  }
+
+  /**
+   * Blocks writes to the range beyond the array's new end.
+   *
+   * @throws IOException if the writes in flight in that range do not complete in time
+   */
+  public void cut(RangeLock ranges, SectorRange behind) throws IOException {
+    release();
+    RangeLock.Hold hold =
+        ranges
+            .acquire(behind, WRITE_DRAIN_TIMEOUT_NANOS, env)
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "writes beyond sector %d did not complete in time".formatted(behind.start())));
+    synchronized (this) {
+      if (!closed) {
+        cut = Optional.of(hold);
+        return;
+      }
+    }
+    hold.close();
+  }
+
+  /** Unblocks the writes beyond the array's proposed end. */
+  public void release() {
+    Optional<RangeLock.Hold> held;
+    synchronized (this) {
+      held = cut;
+      cut = Optional.empty();
+    }
+    held.ifPresent(RangeLock.Hold::close);
+  }
+
+  /**
+   * Clears the prepared state after the membership change has been applied, and closes the incoming
+   * disks that did not become members.
+   */
+  public void applied(MemberSet set) {
+    List<Member> left;
+    synchronized (this) {
+      incoming.removeIf(member -> set.find(member).isPresent());
+      left = drop();
+    }
+    close(left);
+    release();
+  }
+
+  /** Discards the prepared state, because the proposed change will not be applied. */
+  public void withdrawn() {
+    List<Member> left;
+    synchronized (this) {
+      left = drop();
+    }
+    close(left);
+    release();
+  }
+
+  /** Discards the prepared state and rejects further disks. Called when the array is closed. */
+  public void close() {
+    synchronized (this) {
+      closed = true;
+    }
+    withdrawn();
+  }
+
+  /**
+   * Clears the pending state and returns the incoming disks. The caller must hold this object's
+   * lock.
+   */
+  private List<Member> drop() {
+    List<Member> left = List.copyOf(incoming);
+    incoming.clear();
+    leaving.clear();
+    return left;
+  }
+
+  private static void close(List<Member> members) {
+    members.forEach(member -> IoTask.closeQuietly(member::close, member.disk()));
+  }
+}

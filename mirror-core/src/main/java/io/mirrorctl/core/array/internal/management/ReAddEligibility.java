@@ -1,0 +1,180 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
+import io.mirrorctl.core.array.internal.assembly.SplitBrainDetection;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
+
+/** Decides whether and how a former member of the array can be re-added. */
+public final class ReAddEligibility {
+  private final MemberChanges members;
+  private final UUID uuid;
+  private final ClusterPort cluster;
+  private final DiskPreparation preparation;
+
+  public ReAddEligibility(
+      UUID uuid, MemberChanges members, ClusterPort cluster, DiskPreparation preparation) {
+    this.members = members;
+    this.uuid = uuid;
+    this.cluster = cluster;
+    this.preparation = preparation;
+  }
+
+  /**
+   * Returns the membership change that re-adds a disk. The final check that the bitmap covers the
+   * disk's missed writes runs inside that change, when no other node can change the members. The
+   * result then stays valid, because no bit is cleared while the disk's role is vacant.
+   *
+   * @param attached the faulty member that corresponds to the disk, or null if the disk has been
+   *     removed from the array
+   */
+  public MemberChanges.Step step(CandidateDisk candidate, Member attached, ReAddGuard guard)
+      throws IOException {
+    int role = checkReturn(candidate, attached);
+    // Read the disk's write counters (traces) first, because they are overwritten below.
+    RollbackDetection traces = RollbackDetection.read(List.of(candidate));
+    boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
+    guard.inspect(candidate, byBitmap);
+    boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
+    Member member = preparation.returning(candidate, attached, byBitmap || resumes);
+    var known = new AtomicReference<Boolean>();
+    return now -> {
+      boolean vacant =
+          vacantRole(now, role) == role
+              && (!cluster.isShared() || vacantRole(members.current(), role) == role);
+      if (!vacant) {
+        throw ArrayException.failed("role " + role + " was taken meanwhile");
+      }
+      MemberSet without = now.minus(attached);
+      if (without.withNumber(member.devNumber()).isPresent()) {
+        throw ArrayException.failed(
+            "number %d was given to another disk meanwhile; try again"
+                .formatted(member.devNumber()));
+      }
+      if (cluster.isShared() && !isAsBefore(candidate)) {
+        throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
+      }
+      if (known.get() == null) {
+        guard.confirm();
+        known.set(preparation.isKnownToBitmap(candidate, traces));
+        member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
+        // The disk is marked only now, because another node may have been using it until this
+        // point.
+        if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
+          DiskPreparation.markForFullRebuild(candidate);
+        }
+      }
+
+      return without.plus(
+          new MirrorLeg(member, role, new MemberState.Recovering(0, known.get(), false)));
+    };
+  }
+
+  /** Rejects a disk that cannot be re-added, and otherwise returns the role that it would have. */
+  public int checkReturn(CandidateDisk candidate, Member attached) throws IOException {
+    Optional<String> owner =
+        candidate.laterOwner(
+            attached != null // A disk that is still attached has never left the array's control.
+                ? List.of()
+                : members.current().inSync().stream().map(MirrorLeg::member).toList());
+    if (owner.isPresent()) {
+      throw ArrayException.refused(
+          ("%s has %s, which may be newer than its md superblock; use another disk to keep"
+                  + " that data. Otherwise, %sadd --force overwrites it, and that data is lost")
+              .formatted(
+                  candidate.disk(), owner.get(), attached == null ? "" : "remove the disk, then "));
+    }
+    Superblock own = candidate.superblock();
+    MemberSet set = members.current();
+    Set<Integer> roles = set.inSync().stream().map(MirrorLeg::role).collect(toSet());
+    boolean leftByThisArray = attached != null && attached.isOwn(own);
+    if (!leftByThisArray
+        && (own.events() > set.events() || SplitBrainDetection.mayHaveDiverged(own, roles))) {
+      throw ArrayException.refused(
+          candidate.disk()
+              + " was used without this array's members and may hold newer data; to save that"
+              + " data, stop the array, assemble the disk alone with --readonly --run, and copy"
+              + " the data. If you run zero-superblock on the disk and add it, that data is lost");
+    }
+    int role = vacantRole(set, own.role());
+    if (role < 0) {
+      throw ArrayException.failed(
+          candidate.disk()
+              + ": no role is vacant; make room for it with grow --members, or run"
+              + " zero-superblock on it and add it as a spare, in which case its old contents"
+              + " are lost");
+    }
+    return role;
+  }
+
+  private static boolean isAsBefore(CandidateDisk candidate) throws IOException {
+    Superblock before = candidate.superblock();
+    Superblock now = CandidateDisk.read(candidate.device()).superblock();
+    return now.events() == before.events()
+        && now.setUuid().equals(before.setUuid())
+        && now.deviceUuid().equals(before.deviceUuid());
+  }
+
+  /**
+   * Returns the preferred role if it is vacant, otherwise the first vacant role, or -1 if no role
+   * is vacant.
+   */
+  private static int vacantRole(MemberSet set, int wanted) {
+    boolean[] taken = new boolean[set.raidDisks()];
+    set.receiving().forEach(leg -> taken[leg.role()] = true);
+    if (wanted >= 0 && wanted < taken.length && !taken[wanted]) {
+      return wanted;
+    }
+    for (int role = 0; role < taken.length; role++) {
+      if (!taken[role]) {
+        return role;
+      }
+    }
+    return -1;
+  }
+
+  /** Returns the disk's metadata if the disk is a former member of this array. */
+  public Optional<CandidateDisk> formerMember(BlockDevice device) throws IOException {
+    CandidateDisk candidate;
+    try {
+      candidate = CandidateDisk.read(device);
+    } catch (ArrayException notAMember) {
+      return Optional.empty();
+    }
+    boolean ours =
+        candidate.superblock().setUuid().equals(uuid) && candidate.superblock().isActive();
+    return ours ? Optional.of(candidate) : Optional.empty();
+  }
+
+  /**
+   * Returns the disk's metadata like {@link #formerMember}, but throws an exception if the disk is
+   * not a former member.
+   */
+  public CandidateDisk checkFormerMember(BlockDevice device) throws IOException {
+    Optional<CandidateDisk> former = formerMember(device);
+    // The superblock may be missing, or may describe more space than the disk has.
+    if (former.isEmpty()) {
+      throw ArrayException.failed(
+          "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
+              .formatted(device.name(), ExistingDataDetector.find(device).orElse("no data")));
+    }
+    return former.get();
+  }
+}

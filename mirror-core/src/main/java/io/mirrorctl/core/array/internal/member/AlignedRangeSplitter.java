@@ -1,0 +1,26 @@
+package io.mirrorctl.core.array.internal.member;
+
+import java.io.IOException;
+
+/** Divides a byte range into aligned pieces. */
+public final class AlignedRangeSplitter {
+  private AlignedRangeSplitter() {}
+
+  /** An operation on one piece. */
+  public interface Operation {
+    void on(long offset, long length) throws IOException;
+  }
+
+  /**
+   * Runs an operation on each piece of a range. The boundaries between pieces are multiples of
+   * {@code size}.
+   */
+  public static void forEach(long start, long end, long size, Operation operation)
+      throws IOException {
+    for (long at = start; at < end; ) {
+      long pieceEnd = Math.min(end, (at / size + 1) * size);
+      operation.on(at, pieceEnd - at);
+      at = pieceEnd;
+    }
+  }
+}

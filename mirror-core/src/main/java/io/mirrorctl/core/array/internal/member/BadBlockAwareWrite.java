@@ -1,0 +1,155 @@
+package io.mirrorctl.core.array.internal.member;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A write to a member that logs its bad blocks. The write first skips the known bad blocks and
+ * locates any new ones. The write then also attempts the known bad blocks, unless the member has
+ * had a write error before. Sector numbers are relative to the array.
+ */
+public final class BadBlockAwareWrite {
+  /** The approximate number of parts into which a failed range is split for retrying. */
+  private static final int PARTS = 16;
+
+  /**
+   * The time limit for locating bad sectors. A failing disk may take seconds for each part, while
+   * other requests wait.
+   */
+  private static final long RETRY_LIMIT_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  /** Writes one range. */
+  @FunctionalInterface
+  interface Change {
+    void on(SectorRange range) throws IOException;
+  }
+
+  private final Change change;
+  private final Ticker ticker;
+
+  /** The size of the smallest part, in sectors. */
+  private final long piece;
+
+  private long failedAt;
+  private BadBlockLog refused = BadBlockLog.EMPTY;
+  private IOException cause;
+
+  private BadBlockAwareWrite(Member member, Change change, Ticker ticker) {
+    this.change = change;
+    this.ticker = ticker;
+    this.piece =
+        Math.max(
+            BadBlocks.PIECE_SECTORS,
+            member.device().blockSizes().minimum() / SectorRange.SECTOR_BYTES);
+  }
+
+  /**
+   * Writes as much of the range as the member accepts.
+   *
+   * @throws BadSectors if sectors that were not known to be bad could not be written
+   */
+  static void run(Member member, SectorRange range, Change change, Ticker ticker)
+      throws IOException {
+    var write = new BadBlockAwareWrite(member, change, ticker);
+    BadBlockLog all = BadBlockLog.of(range);
+    for (SectorRange good : all.without(member.badAmong(all)).ranges()) {
+      if (!write.attempt(good)) {
+        write.retryInParts(good);
+      }
+    }
+    if (!write.refused.isEmpty()) {
+      member.sawWriteError();
+      throw new BadSectors(member, write.refused, write.cause);
+    }
+    List<SectorRange> logged = member.overwrittenAmong(all).ranges();
+    for (SectorRange bad : logged) {
+      if (!write.attempt(bad)) {
+        member.sawWriteError();
+        return;
+      }
+    }
+    if (!logged.isEmpty()) {
+      // Flush, because a sector that is removed from the bad-block log must never revert to its old
+      // contents.
+      member.flush();
+    }
+  }
+
+  /** Writes a range, and returns false on a medium error. Any other error is thrown. */
+  private boolean attempt(SectorRange range) throws IOException {
+    try {
+      change.on(range);
+      return true;
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      failedAt = cause == null ? ticker.read() : failedAt;
+      cause = e;
+      return false;
+    }
+  }
+
+  private void retryInParts(SectorRange range) throws IOException {
+    long length = Math.ceilDiv(Math.ceilDiv(range.length(), PARTS), piece) * piece;
+    for (long at = range.start(); at < range.end(); ) {
+      if (ticker.read() - failedAt > RETRY_LIMIT_NANOS) {
+        refuse(new SectorRange(at, range.end()));
+        return;
+      }
+      var part = new SectorRange(at, Math.min(range.end(), (at / length + 1) * length));
+      if (!attempt(part)) {
+        if (part.length() > piece) {
+          retryInParts(part);
+        } else {
+          refuse(part);
+        }
+      }
+      at = part.end();
+    }
+  }
+
+  private void refuse(SectorRange part) {
+    refused = refused.with(BadBlockLog.of(part));
+  }
+
+  /**
+   * Signals that a write reached a member except for the listed bad sectors. Only members that log
+   * their bad blocks throw this exception.
+   */
+  public static final class BadSectors extends DeviceException {
+    private static final long serialVersionUID = 1L;
+
+    private final transient BadBlockLog sectors;
+
+    /**
+     * Creates the exception.
+     *
+     * @param sectors the bad array sectors; they are rounded up to whole pieces, so that each
+     *     sector is read from the same member regardless of the request that contains it
+     */
+    BadSectors(Member member, BadBlockLog sectors, IOException cause) {
+      super(
+          IoFailure.MEDIUM,
+          "%s could not store sectors %s: %s"
+              .formatted(member, sectors.ranges(), cause.getMessage()),
+          cause);
+      var array = new SectorRange(0, member.superblock().size());
+      this.sectors = sectors.inUnitsOf(BadBlocks.PIECE_SECTORS).and(BadBlockLog.of(array));
+    }
+
+    /**
+     * Returns the bad sectors that a failed operation reports, or an empty log if the whole
+     * operation failed.
+     */
+    public static BadBlockLog of(ParallelMemberIo.Failure failure) {
+      return failure.cause() instanceof BadSectors bad ? bad.sectors : BadBlockLog.EMPTY;
+    }
+  }
+}

@@ -1,0 +1,253 @@
+package io.mirrorctl.core.array.internal.member;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.AioEngine;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Runs one operation on several members in parallel and reports on which members it failed. An
+ * interrupt of the calling thread does not count as a member failure; the interrupt status is
+ * preserved.
+ */
+public final class ParallelMemberIo {
+  private static final System.Logger LOG = System.getLogger(ParallelMemberIo.class.getName());
+
+  private ParallelMemberIo() {}
+
+  /**
+   * An operation on one member. The operation may be invoked again if it was interrupted before it
+   * started.
+   */
+  @FunctionalInterface
+  public interface LegOperation {
+    /** Performs the operation on the calling thread, using as many disk requests as it needs. */
+    void on(MirrorLeg leg) throws IOException;
+
+    /**
+     * Returns the operation as a single asynchronous request, or null if it needs several steps.
+     */
+    default @Nullable DiskRequest request(Member member) {
+      return null;
+    }
+  }
+
+  /** An operation that writes the same data to each member. */
+  public record Write(long offset, SharedWriteBuffer bytes, Set<WriteOption> options)
+      implements LegOperation {
+    /**
+     * Creates a write from a buffer.
+     *
+     * @param offset the offset in the array, in bytes
+     * @param from the data; its position is not changed
+     */
+    public Write(long offset, ByteBuffer from, boolean durable) {
+      this(
+          offset,
+          new SharedWriteBuffer(from, AlignedBuffers.shared()),
+          durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+    }
+
+    @Override
+    public void on(MirrorLeg leg) throws IOException {
+      leg.member().write(offset, bytes.source(), options);
+    }
+
+    @Override
+    public @Nullable DiskRequest request(Member member) {
+      return member.logsBadBlocks() || !member.fitsOneRequest(offset, bytes.length())
+          ? null
+          : member.writing(offset, bytes, options);
+    }
+  }
+
+  /** An operation that makes the completed writes of each member durable. */
+  public record Flush() implements LegOperation {
+    @Override
+    public void on(MirrorLeg leg) throws IOException {
+      leg.member().flush();
+    }
+
+    @Override
+    public DiskRequest request(Member member) {
+      return member.device().flushing();
+    }
+  }
+
+  /** The failure of an operation on one member. */
+  public record Failure(MirrorLeg leg, IOException cause) {
+    /**
+     * Creates a failure from any exception. Even a bug or a lack of memory counts as an error of
+     * the member.
+     */
+    public static Failure of(MirrorLeg leg, Throwable thrown) {
+      return new Failure(
+          leg,
+          thrown instanceof IOException e
+              ? e
+              : new DeviceException(IoFailure.OTHER, leg.member() + ": " + thrown, thrown));
+    }
+
+    /**
+     * Returns whether the member is still reachable but may have lost completed writes that were
+     * not flushed.
+     */
+    public boolean isCacheLoss() {
+      return DeviceException.kindOf(cause) == IoFailure.VOLATILE_LOSS;
+    }
+
+    /** Returns whether the error may be limited to the requested sectors. */
+    public boolean isMediumError() {
+      IoFailure kind = DeviceException.kindOf(cause);
+      return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
+    }
+  }
+
+  /**
+   * Submits the operation to all members and waits for it to complete. If the operation needs
+   * several steps on some members, the calling thread handles the first such member itself. Once
+   * started, the operation runs to completion on every member.
+   */
+  public static List<Failure> run(List<MirrorLeg> legs, LegOperation operation, Executor io) {
+    if (legs.isEmpty()) {
+      return List.of();
+    }
+    var over = new CountDownLatch(1);
+    var ends = new ResultCollector(legs.size(), _ -> over.countDown());
+    Batch batch = AioEngine.ofThread().orElse(null);
+    List<MirrorLeg> bySteps = submit(legs, operation, batch, true, ends);
+    if (!bySteps.isEmpty()) {
+      if (batch != null) {
+        batch.submit();
+      }
+      for (MirrorLeg leg : bySteps.subList(1, bySteps.size())) {
+        Env.runOrHere(io, () -> ends.ended(attempt(leg, operation)));
+      }
+      ends.ended(attempt(bySteps.getFirst(), operation));
+    } else if (batch != null) {
+      batch.submitAndDeliver();
+    }
+    Uninterruptibles.awaitUninterruptibly(over);
+    return ends.failures;
+  }
+
+  /**
+   * Starts the operation like {@link #run}, but does not wait. The operation starts on all members
+   * with the next {@link Batch#submit}.
+   *
+   * @param legs the members; must not be empty
+   * @param ended called with the failures, on a thread that must not block
+   */
+  public static void start(
+      List<MirrorLeg> legs,
+      LegOperation operation,
+      Batch batch,
+      Env env,
+      Consumer<List<Failure>> ended) {
+    var ends = new ResultCollector(legs.size(), ended);
+    for (MirrorLeg leg : submit(legs, operation, batch, false, ends)) {
+      batch.onSubmit(() -> env.ioWhenPossible(() -> ends.ended(attempt(leg, operation))));
+    }
+  }
+
+  /**
+   * Submits the operation to each member on which it needs only one disk request. Returns the
+   * remaining members, on which the operation has not started.
+   */
+  private static List<MirrorLeg> submit(
+      List<MirrorLeg> legs,
+      LegOperation operation,
+      @Nullable Batch batch,
+      boolean waits,
+      ResultCollector ends) {
+    List<MirrorLeg> bySteps = new ArrayList<>(0);
+    for (MirrorLeg leg : legs) {
+      try {
+        DiskRequest request = operation.request(leg.member());
+        if (request != null) {
+          request.submit(batch, waits, thrown -> ends.ended(failure(leg, thrown)));
+          continue;
+        }
+      } catch (RuntimeException | Error e) {
+        // Memory may have run out. Do not throw, because the requests for other members would stay
+        // in the batch and be sent much later.
+        LOG.log(
+            Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
+      }
+      bySteps.add(leg);
+    }
+    return bySteps;
+  }
+
+  private static Optional<Failure> failure(MirrorLeg leg, @Nullable Throwable thrown) {
+    return thrown == null ? Optional.empty() : Optional.of(Failure.of(leg, thrown));
+  }
+
+  /** Collects the results of an operation on several members. */
+  private static final class ResultCollector {
+    private final Consumer<List<Failure>> over;
+    private final List<Failure> failures = new ArrayList<>(0);
+    private int left;
+
+    private ResultCollector(int legs, Consumer<List<Failure>> over) {
+      this.left = legs;
+      this.over = over;
+    }
+
+    void ended(Optional<Failure> failure) {
+      synchronized (this) {
+        failure.ifPresent(failures::add);
+        if (--left > 0) {
+          return;
+        }
+      }
+      over.accept(failures);
+    }
+  }
+
+  /**
+   * Runs an operation on one member on the calling thread, and returns the failure, or empty on
+   * success.
+   */
+  public static Optional<Failure> attempt(MirrorLeg leg, LegOperation operation) {
+    try {
+      IoTask.uninterruptibly(() -> operation.on(leg));
+      return Optional.empty();
+    } catch (IOException | RuntimeException | Error e) {
+      return Optional.of(Failure.of(leg, e));
+    }
+  }
+
+  /**
+   * Returns whether a member reports, without being read, that the whole range contains zeroes. A
+   * member that cannot report this is assumed to hold data.
+   */
+  public static boolean isHole(MirrorLeg leg, SectorRange range) {
+    List<BlockDevice.Extent> extents = new ArrayList<>();
+    boolean told =
+        attempt(
+                leg,
+                l -> extents.addAll(l.member().extents(range.startBytes(), range.lengthBytes())))
+            .isEmpty();
+    return told
+        && extents.stream().allMatch(BlockDevice.Extent::zero)
+        && extents.stream().mapToLong(BlockDevice.Extent::length).sum() >= range.lengthBytes();
+  }
+}

@@ -1,0 +1,170 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.ReAddStatus;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+
+/**
+ * The handler that takes a member out of the array when its disk server announces a shutdown
+ * (docs/protocols/fencing.md, Planned shutdown).
+ *
+ * <p>The server keeps serving during the membership change, so no request times out or is
+ * abandoned. A member is failed only if another complete copy responds, and if the member will
+ * later be re-added automatically using the bitmap. If either condition is not met, the array waits
+ * for the server to restart.
+ *
+ * <p>Threading: any thread. One member is released at a time.
+ */
+public final class DiskServerShutdownHandler {
+
+  private static final System.Logger LOG =
+      System.getLogger(DiskServerShutdownHandler.class.getName());
+  private static final Duration RETRY = Duration.ofSeconds(1);
+
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final BooleanSupplier reAddsByBitmap;
+  private final Supplier<List<ReAddStatus>> failedDisks;
+  private final Env env;
+  private final AtomicBoolean releasing = new AtomicBoolean();
+
+  /**
+   * Creates the handler.
+   *
+   * @param reAddsByBitmap whether a failed member will be re-added automatically, using a bitmap
+   * @param failedDisks the progress of the automatic re-add
+   */
+  public DiskServerShutdownHandler(
+      MemberChanges members,
+      IoGate gate,
+      BooleanSupplier reAddsByBitmap,
+      Supplier<List<ReAddStatus>> failedDisks,
+      Env env) {
+    this.members = members;
+    this.gate = gate;
+    this.reAddsByBitmap = reAddsByBitmap;
+    this.failedDisks = failedDisks;
+    this.env = env;
+  }
+
+  /** Returns whether the disk's server may exit, and starts to release the disk if possible. */
+  public Vote vote(MemberDevice device) {
+    // Read the re-add status before the member set, so that a concurrent re-add appears in at least
+    // one of the two.
+    List<ReAddStatus> failed = failedDisks.get();
+    MemberSet set = members.current();
+    MirrorLeg leg = set.first(member -> member.device() == device).orElse(null);
+    if (leg == null || gate.isClosed()) {
+      return Vote.PROCEED;
+    }
+    if (isReleasable(set, leg.member())) {
+      if (releasing.compareAndSet(false, true)) {
+        env.ioWhenPossible(() -> release(leg.member()));
+      }
+      return Vote.IN_USE;
+    }
+    if (leg.isInSync() && !anyAvailable(set.inSync())) {
+      boolean returning =
+          failed.stream().anyMatch(disk -> disk.state() == ReAddStatus.State.RETURNING);
+      if (returning || anyAvailable(set.recovering())) {
+        return Vote.REBUILDING;
+      }
+      if (set.legs().stream().anyMatch(other -> hasJustReconnected(other, failed))) {
+        return Vote.IN_USE;
+      }
+    }
+    // A member change in progress needs this disk, even if the change releases a different disk.
+    return releasing.get() || gate.isHeld() ? Vote.IN_USE : Vote.PROCEED;
+  }
+
+  /**
+   * Returns whether a faulty member has reconnected and may be about to be re-added. The automatic
+   * re-add needs a few seconds to notice such a disk.
+   */
+  private static boolean hasJustReconnected(MirrorLeg leg, List<ReAddStatus> failed) {
+    MemberDevice device = leg.member().device();
+    return leg.isFaulty()
+        && device.isConnected()
+        && !device.isStopping()
+        && failed.stream()
+            .noneMatch(disk ->
+                disk.disk().equals(device.name()) && disk.state() == ReAddStatus.State.MANUAL);
+  }
+
+  private static boolean anyAvailable(List<MirrorLeg> legs) {
+    return legs.stream().anyMatch(leg -> leg.member().device().isAvailable());
+  }
+
+  private boolean isReleasable(MemberSet set, Member member) {
+    return member.device().isStopping()
+        && reAddsByBitmap.getAsBoolean()
+        && set.find(member).filter(leg -> leg.receives() && keepsRole(set, leg)).isPresent()
+        && completeCopy(set, member).isPresent();
+  }
+
+  /**
+   * Returns whether the member's role would stay vacant if the member were failed. Otherwise a
+   * spare or a replacement would take over the role, and the member could not return.
+   */
+  private static boolean keepsRole(MemberSet set, MirrorLeg leg) {
+    return set.notFaulty().stream()
+        .filter(other -> other.member() != leg.member())
+        .allMatch(other -> other.receives() && other.role() != leg.role());
+  }
+
+  private static Optional<Member> completeCopy(MemberSet set, Member except) {
+    return set.inSync().stream()
+        .map(MirrorLeg::member)
+        .filter(other -> other != except && other.device().isAvailable())
+        .filter(other -> other.badBlocks().isEmpty() && other.readErrors().get() == 0)
+        .findFirst();
+  }
+
+  private void release(Member member) {
+    Duration pause = RETRY;
+    try {
+      Optional<Member> copy = completeCopy(members.current(), member);
+      if (copy.isPresent()) {
+        // Read from the other copy first, because only a request reveals that its host has just
+        // died.
+        var _ = CandidateDisk.read(copy.get().device());
+        var _ =
+            members.change(
+                set -> without(set, member), () -> !isReleasable(members.current(), member));
+      }
+      pause = Duration.ZERO;
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING, "cannot release {0} before its server stops: {1}", member, e.getMessage());
+    } finally {
+      Future<?> _ = env.after(pause, () -> releasing.set(false));
+    }
+  }
+
+  /**
+   * Returns the set with the member marked as faulty, if the member can still be released. The
+   * conditions are checked again, because the other copy can fail during the change.
+   */
+  private MemberSet without(MemberSet set, Member member) {
+    if (!isReleasable(set, member)) {
+      return set;
+    }
+    member.failed(FailureCause.SHUTDOWN);
+    return set.with(member, leg -> leg.with(new MemberState.Faulty(MemberDevice.SERVER_STOPPING)));
+  }
+}

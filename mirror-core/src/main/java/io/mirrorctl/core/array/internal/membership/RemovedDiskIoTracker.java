@@ -1,0 +1,73 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.block.BlockDevice;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.stream.Stream;
+
+/**
+ * The disks that the array has removed while requests to them were still in flight. Such a request
+ * could take effect after its disk has been added again, so the disk is not accepted until its
+ * requests have completed.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+public final class RemovedDiskIoTracker {
+  private final List<Member> members = new ArrayList<>();
+
+  /** Records that a disk is no longer a member, and closes it. */
+  public void release(Member member) throws IOException {
+    add(member);
+    member.close();
+  }
+
+  /**
+   * Records that a disk is no longer a member, and closes it in the background, for a caller that
+   * cannot wait.
+   */
+  public void releaseAsync(Member member, Executor io) {
+    add(member);
+    io.execute(() -> IoTask.closeQuietly(member::close, member.disk()));
+  }
+
+  private void add(Member member) {
+    synchronized (this) {
+      members.add(member);
+    }
+    member.device().leaveBehind();
+  }
+
+  /**
+   * Returns a disk of the given set, or a removed disk, that requests in flight may still modify.
+   */
+  public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
+    return Stream.concat(set.legs().stream().map(MirrorLeg::member), members.stream())
+        .filter(member -> member.device().pendingWritesError().isPresent())
+        .findFirst();
+  }
+
+  /**
+   * Refuses a disk that requests in flight may still modify, identifying it by its name or by its
+   * superblock.
+   *
+   * @param uuid the device UUID, or null if the disk has none
+   */
+  public synchronized void check(BlockDevice disk, UUID uuid) throws ArrayException {
+    for (Member member : List.copyOf(members)) {
+      Optional<ArrayException> out = member.device().pendingWritesError();
+      if (out.isEmpty()) {
+        members.remove(member);
+      } else if (member.disk().equals(disk.name()) || member.uuid().equals(uuid)) {
+        throw out.get();
+      }
+    }
+  }
+}

@@ -1,0 +1,86 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** The handler that assigns spares to the roles that no member fills. */
+public final class SpareAssigner {
+  private static final System.Logger LOG = System.getLogger(SpareAssigner.class.getName());
+
+  private final MemberChanges members;
+  private final Executor changes;
+  private final boolean areTaken;
+  private final boolean shared;
+  private final AtomicInteger attempts = new AtomicInteger();
+  private volatile boolean ending;
+
+  /**
+   * Creates the handler.
+   *
+   * @param changes the executor that runs changes sequentially
+   * @param areTaken false if spares remain spares
+   * @param shared whether other nodes use the array too
+   */
+  SpareAssigner(MemberChanges members, Executor changes, boolean areTaken, boolean shared) {
+    this.members = members;
+    this.changes = changes;
+    this.areTaken = areTaken;
+    this.shared = shared;
+  }
+
+  /** Requests a change that activates a spare, if there is a spare and a vacant role. */
+  void requestFilling() {
+    if (isFilled()) {
+      return;
+    }
+    attempts.incrementAndGet();
+    try {
+      changes.execute(this::fill);
+    } catch (RuntimeException | OutOfMemoryError noThread) {
+      attempts.decrementAndGet();
+      LOG.log(
+          Level.WARNING,
+          "cannot activate a spare for a vacant role: cannot start a thread: {0}",
+          noThread);
+    }
+  }
+
+  /** Returns whether a spare may be about to take a role. */
+  public boolean areBeingFilled() {
+    return attempts.get() > 0;
+  }
+
+  /** Stops activating spares, because the array is about to be closed. */
+  public void end() {
+    ending = true;
+  }
+
+  private boolean isFilled() {
+    MemberSet set = members.current();
+    return !areTaken
+        || ending
+        || set.withRolesFilled().receiving().size() == set.receiving().size();
+  }
+
+  private void fill() {
+    try {
+      var _ = members.transact(MemberSet::withRolesFilled, this::isFilled);
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "cannot replace a failed member with a spare: {0}", e.getMessage());
+    } finally {
+      attempts.decrementAndGet();
+    }
+  }
+
+  /**
+   * Returns the set with its vacant roles filled, as part of a change that is made for another
+   * reason. In a clustered array, spares are activated only by a dedicated change. A node that
+   * cannot reach the spare may refuse the activation, and that refusal must not block an unrelated
+   * change.
+   */
+  MemberSet filledIn(MemberSet set) {
+    return areTaken && !shared ? set.withRolesFilled() : set;
+  }
+}

@@ -1,0 +1,95 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.env.Timeouts;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+
+/**
+ * The policy that fails a member of a shared array when no node can reach the member's disk server.
+ * A dead host then stalls clients for only one session timeout. {@link UnresponsiveDiskPolicy}
+ * handles all other cases later, including a server that is connected but slow.
+ *
+ * <p>No disk is failed while this node has no lease or no other available copy, or shortly after
+ * such a period. After a network outage, the disk that reconnects first therefore does not cause
+ * the other disks to be failed.
+ *
+ * <p>Threading: any thread.
+ */
+public final class UnreachableDiskHandler {
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+  private final BooleanSupplier reAdds;
+  private final Ticker ticker;
+
+  /**
+   * The end of the grace period after this node was last isolated. No disk counts as overdue before
+   * this time.
+   */
+  private volatile long graceEndNanos;
+
+  /**
+   * Creates the policy.
+   *
+   * @param reAdds whether a failed member will be re-added automatically
+   */
+  public UnreachableDiskHandler(
+      MemberChanges members, ClusterPort cluster, BooleanSupplier reAdds, Ticker ticker) {
+    this.members = members;
+    this.cluster = cluster;
+    this.reAdds = reAdds;
+    this.ticker = ticker;
+    this.graceEndNanos = ticker.read();
+  }
+
+  /**
+   * Checks a disk that has no connection and for which requests are waiting. This method does not
+   * block.
+   */
+  public void check(MemberDevice device) {
+    cluster.serverUnreachable();
+    if (!device.hasLease() || availableCopies().findAny().isEmpty()) {
+      graceEndNanos = ticker.read() + Timeouts.RECONNECT_AFTER_OUTAGE.toNanos();
+    } else if (isOverdue(device)) {
+      // Abandon the requests in flight, because the regroup that removes the dead host's node must
+      // not wait for that host's disk.
+      device.leaveBehind();
+      members
+          .current()
+          .first(member -> member.device() == device)
+          .map(MirrorLeg::member)
+          .ifPresent(member -> cluster.confirmUnreachable(member.devNumber(), () -> fail(member)));
+    }
+  }
+
+  private boolean isOverdue(MemberDevice device) {
+    return device.isUnreachableFor(cluster.unreachableDiskTimeout().toNanos())
+        && ticker.read() - graceEndNanos >= 0
+        && reAdds.getAsBoolean()
+        && availableCopies().anyMatch(copy -> !copy.isSilent());
+  }
+
+  private Stream<MemberDevice> availableCopies() {
+    return members.current().inSync().stream()
+        .map(leg -> leg.member().device())
+        .filter(MemberDevice::isAvailable);
+  }
+
+  private void fail(Member member) {
+    if (isOverdue(member.device())) {
+      String cause =
+          "no answer for %d s; %s"
+              .formatted(
+                  cluster.unreachableDiskTimeout().toSeconds(),
+                  member.device().trouble().orElse("its disk server is unreachable"));
+      boolean _ =
+          members.condemn(
+              member, UnrecordedMemberFailures.Verdict.of(new MemberState.Faulty(cause)));
+    }
+  }
+}

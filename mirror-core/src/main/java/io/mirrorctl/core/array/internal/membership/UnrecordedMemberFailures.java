@@ -1,0 +1,296 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Predicate;
+
+/**
+ * The members whose failure has been detected but is not recorded in the superblocks yet. This
+ * class is not thread-safe; {@link MemberChanges} guards it.
+ */
+final class UnrecordedMemberFailures {
+  private final Map<Member, Verdict> verdicts = new LinkedHashMap<>();
+
+  boolean isEmpty() {
+    return verdicts.isEmpty();
+  }
+
+  boolean contains(Member member) {
+    return verdicts.containsKey(member);
+  }
+
+  /** Returns whether the member has been taken out of use and receives no more requests. */
+  boolean isOut(Member member) {
+    Verdict verdict = verdicts.get(member);
+    return verdict != null && !verdict.stays();
+  }
+
+  /**
+   * Returns whether the member set has a usable in-sync member other than the given one. Returns
+   * true if the set is null.
+   */
+  boolean othersRemain(MemberSet set, Member member) {
+    return set == null
+        || set.inSync().stream().anyMatch(leg -> leg.member() != member && !isOut(leg.member()));
+  }
+
+  /** Adds a verdict for a member. Bad sectors accumulate across verdicts. */
+  void add(Member member, Verdict verdict) {
+    verdicts.merge(
+        member, verdict, (known, next) -> next.stays() ? next.withBad(known.bad()) : next);
+  }
+
+  /**
+   * Records that another node is failing the members with the given numbers, and will write their
+   * failure to the superblocks.
+   */
+  void addElsewhere(MemberSet set, Set<Integer> numbers) {
+    for (MirrorLeg leg : set.legs()) {
+      Member member = leg.member();
+      boolean isLast = leg.isInSync() && !othersRemain(set, member);
+      if (numbers.contains(member.devNumber()) && !leg.isFaulty() && !isLast) {
+        verdicts.merge(
+            member,
+            new Verdict(member.failedElsewhere(), BadBlockLog.EMPTY, true, Verdict.Doubt.NONE),
+            (known, elsewhere) -> known.stays() ? elsewhere : known.confirmed());
+      }
+    }
+  }
+
+  /** Returns the member with this number, if its only fault is that it did not respond. */
+  Optional<Member> silent(int number) {
+    return verdicts.entrySet().stream()
+        .filter(entry -> entry.getValue().doubt() == Verdict.Doubt.SILENT)
+        .map(Map.Entry::getKey)
+        .filter(member -> member.devNumber() == number)
+        .findFirst();
+  }
+
+  /** Marks the failures of these members as confirmed rather than suspected. */
+  void confirm(Set<Integer> numbers) {
+    verdicts.replaceAll(
+        (member, verdict) -> numbers.contains(member.devNumber()) ? verdict.confirmed() : verdict);
+  }
+
+  /** Abandons the requests to the disks of the members that have failed for all nodes. */
+  void abandonRequests() {
+    verdicts.forEach((member, verdict) -> {
+      if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
+        member.device().abandon(cause);
+      }
+    });
+  }
+
+  ImmutableSet<Integer> numbers(Predicate<Verdict> wanted) {
+    return verdicts.entrySet().stream()
+        .filter(entry -> wanted.test(entry.getValue()))
+        .map(entry -> entry.getKey().devNumber())
+        .collect(toImmutableSet());
+  }
+
+  ImmutableList<String> disks() {
+    return verdicts.keySet().stream().map(Member::disk).sorted().collect(toImmutableList());
+  }
+
+  Losses losses() {
+    return new Losses(ImmutableMap.copyOf(verdicts));
+  }
+
+  /**
+   * Fails each member whose bad-block log has no room for its new bad sectors, unless it is the
+   * last usable in-sync member.
+   */
+  void evaluate(MemberSet set) {
+    verdicts.replaceAll((member, verdict) ->
+        verdict.stays() && !member.canLog(verdict.bad()) && othersRemain(set, member)
+            ? Verdict.of(verdict.next())
+            : verdict);
+  }
+
+  /**
+   * Removes the verdicts that the superblocks now record, except for members that have failed again
+   * in the meantime.
+   */
+  void remove(Losses recorded) {
+    recorded.verdicts().forEach(verdicts::remove);
+  }
+
+  /** Removes the verdicts that are already reflected in a member set from another node. */
+  void removeRecorded(MemberSet next) {
+    verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
+    boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
+    if (noneLeft) { // The last in-sync members are never failed; their errors go to the clients.
+      next.inSync().forEach(leg -> verdicts.remove(leg.member()));
+    }
+  }
+
+  private static boolean isRecorded(MemberSet next, Member member, Verdict verdict) {
+    MirrorLeg leg = next.find(member).orElse(null);
+    if (leg == null || !leg.receives() || verdict.recordedElsewhere()) {
+      return true;
+    }
+    boolean lossRecorded =
+        !verdict.stays() && leg.isRecovering() && verdict.next() instanceof MemberState.Recovering;
+    if (lossRecorded) {
+      verdict.acknowledgeLoss(member);
+    }
+    return lossRecorded;
+  }
+
+  /**
+   * The consequence of a member's failure.
+   *
+   * @param next the member's next state, unless the member {@linkplain #stays stays} in its current
+   *     state
+   * @param bad the array sectors for which the member has no valid data, if the member otherwise
+   *     stays in sync; empty in all other cases
+   * @param recordedElsewhere whether another node records the failure
+   */
+  record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Doubt doubt) {
+
+    /** Whether other nodes may be able to reach a member that has failed on this node. */
+    enum Doubt {
+      NONE,
+      /** No other node has checked the member yet. */
+      UNKNOWN,
+      /**
+       * No other node has checked the member yet, and its only fault is that it did not respond.
+       */
+      SILENT
+    }
+
+    static Verdict of(MemberState next) {
+      return new Verdict(next, BadBlockLog.EMPTY, false, Doubt.NONE);
+    }
+
+    /**
+     * Returns a member's state after a failure. A device that has only lost unflushed writes is
+     * kept.
+     */
+    static MemberState stateAfter(ParallelMemberIo.Failure failure) {
+      if (!failure.isCacheLoss()) {
+        return new MemberState.Faulty(failure.cause().getMessage());
+      }
+      return switch (failure.leg().state()) {
+        case MemberState.InSync _ -> new MemberState.Recovering(0, true, false);
+        case MemberState.Recovering r ->
+            new MemberState.Recovering(0, r.byBitmap(), r.replacement());
+        case MemberState.Spare spare -> spare;
+        case MemberState.Faulty faulty -> faulty;
+      };
+    }
+
+    Verdict withBad(BadBlockLog more) {
+      return new Verdict(next, bad.with(more), recordedElsewhere, doubt);
+    }
+
+    Verdict confirmed() {
+      return new Verdict(next, bad, recordedElsewhere, Doubt.NONE);
+    }
+
+    /** Returns whether the member may still work for other nodes. */
+    boolean isSuspect() {
+      return doubt != Doubt.NONE;
+    }
+
+    /**
+     * Returns whether the member stays in its current state, apart from the sectors that it logs as
+     * bad.
+     */
+    boolean stays() {
+      return !bad.isEmpty();
+    }
+
+    /** Returns whether the member is out of use for all nodes, or is about to be. */
+    boolean isFinal() {
+      return !stays() && !isSuspect();
+    }
+
+    /**
+     * Returns whether the member remains in use although it has lost writes that it had
+     * acknowledged.
+     */
+    boolean isIncomplete() {
+      return !stays() && next.receives();
+    }
+
+    /**
+     * Acknowledges that the member has lost writes. Call this method only after all reads that were
+     * directed to the member earlier have completed.
+     */
+    void acknowledgeLoss(Member member) {
+      if (!stays() && !(next instanceof MemberState.Faulty)) {
+        member.device().acknowledgeLoss();
+      }
+    }
+  }
+
+  /** The failed members and their verdicts, as recorded by one change of members. */
+  record Losses(ImmutableMap<Member, Verdict> verdicts) {
+
+    /** Returns the member set that results from recording these failures. */
+    MemberSet appliedTo(MemberSet set) {
+      if (verdicts.isEmpty()) {
+        return set;
+      }
+      return set.withLegs(
+          set.legs().stream()
+              .map(leg -> {
+                Verdict verdict = verdicts.get(leg.member());
+                return verdict == null || verdict.stays() ? leg : leg.with(verdict.next());
+              })
+              .collect(toImmutableList()));
+    }
+
+    /** Returns the members that have lost acknowledged writes and remain in use. */
+    ImmutableSet<Member> incomplete() {
+      return verdicts.entrySet().stream()
+          .filter(entry -> entry.getValue().isIncomplete())
+          .map(Map.Entry::getKey)
+          .collect(toImmutableSet());
+    }
+
+    /**
+     * Adds the bad sectors to the members' bad-block logs. Sectors that are bad on all members of
+     * the next set are not logged at all. A write to such sectors detects the fault, and its client
+     * receives the error.
+     */
+    void logBadBlocks(MemberSet next) {
+      for (MirrorLeg leg : next.legs()) {
+        Member member = leg.member();
+        if (member.logsBadBlocks()) {
+          member.badBlocks().begin(member.superblock());
+        }
+      }
+      verdicts.forEach((member, verdict) -> {
+        if (verdict.stays() && member.canLog(verdict.bad())) {
+          boolean isFilled = next.find(member).filter(MirrorLeg::isRecovering).isPresent();
+          BadBlockLog lost = isFilled ? BadBlockLog.EMPTY : next.lost(verdict.bad(), member);
+          member.log(verdict.bad().without(lost));
+        }
+      });
+    }
+
+    /**
+     * Acknowledges that these members have lost writes. Call this method only after all reads that
+     * were directed to these members earlier have completed.
+     */
+    void acknowledge() {
+      verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));
+    }
+  }
+}

@@ -1,0 +1,178 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.MemberMetadata;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The policy for members whose disks are unresponsive or are known to be gone.
+ *
+ * <p>A disk that has not responded for a long time is failed for all nodes, even if other nodes can
+ * reach it. The reason is that the requests in flight could modify the disk at any later time. A
+ * remote disk, however, is more likely to be cut off from this node alone, so the other nodes are
+ * asked first.
+ *
+ * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
+ */
+public final class UnresponsiveDiskPolicy {
+  private final IoGate gate;
+  private final DiskWatchdog watch;
+  private final Env env;
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+
+  /** The time since which each member has had no connection while another member was healthy. */
+  private Map<Member, Long> disconnectedSince = Map.of();
+
+  public UnresponsiveDiskPolicy(
+      MemberChanges members, IoGate gate, DiskWatchdog watch, ClusterPort cluster, Env env) {
+    this.gate = gate;
+    this.watch = watch;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
+  }
+
+  /**
+   * Handles a disk that has not responded for a long time. The array waits for the last in-sync
+   * member, unless the array is being closed.
+   */
+  public void evaluate(MemberDevice device, String cause) {
+    boolean stays = !fail(device, cause);
+    if (stays && watch.isClosing() && !cluster.isShared()) {
+      device.abandon(cause);
+    }
+    if (cluster.isShared() && (!stays || gate.isHeld())) {
+      // Shorten the wait for the disk, because a node that keeps other nodes waiting for 35 s
+      // halts.
+      device.cancelRetryExtension();
+    }
+  }
+
+  /**
+   * Fails the member of an unresponsive disk.
+   *
+   * @return false if the member is the last in-sync member or all other members are known to be
+   *     gone; the member then remains in the array, but other nodes are not kept waiting for it
+   */
+  private boolean fail(MemberDevice device, String cause) {
+    if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
+      // Do not take the lock, because a change that is accessing this disk may hold it.
+      device.abandon(cause);
+      return true;
+    }
+    return members.locked(() -> fail(legOf(device), device, cause));
+  }
+
+  private boolean fail(Optional<MirrorLeg> leg, MemberDevice device, String cause) {
+    if (leg.filter(this::isOnlyProposedAsLast).isPresent()) {
+      // Abandoning the disk makes the pending change fail. The current set of members, which has
+      // another in-sync member, then stays active.
+      device.abandon(cause);
+      return true;
+    }
+    boolean suspect = cluster.checksPaths() && !device.isDismissed() && device.isRemote();
+    Verdict.Doubt doubt = suspect ? Verdict.Doubt.SILENT : Verdict.Doubt.NONE;
+    var verdict = new Verdict(new MemberState.Faulty(cause), BadBlockLog.EMPTY, false, doubt);
+    if (leg.isPresent()) {
+      Member member = leg.get().member();
+      if (areAllOthersGone(leg.get()) || !members.condemn(member, verdict)) {
+        if (members.commits().isReading()) {
+          device.abandon(cause);
+        }
+        return false;
+      }
+      if (!suspect) {
+        // The member may already have failed with an error.
+        members.confirm(Set.of(member.devNumber()));
+      }
+    }
+    // Abandon the disk only if the superblocks record, or are about to record, that it is excluded.
+    // Until then, other nodes may still rely on the disk.
+    if (leg.isEmpty()
+        || leg.get().isFaulty()
+        || members.isProposing()
+        || members.commits().isUrgent()) {
+      device.abandon(cause);
+    }
+    return true;
+  }
+
+  private Optional<MirrorLeg> legOf(MemberDevice device) {
+    return members.current().first(member -> member.device() == device);
+  }
+
+  /** Returns whether the member is in sync and in use, and is not the last such member. */
+  private boolean isOneOfSeveral(MirrorLeg leg) {
+    return leg.isInSync() && !members.isCondemned(leg.member()) && !members.isLast(leg.member());
+  }
+
+  private boolean isOnlyProposedAsLast(MirrorLeg leg) {
+    return isOneOfSeveral(leg) && members.isProposedAsLast(leg.member());
+  }
+
+  /**
+   * Returns whether the member counts as the last in-sync member because all other in-sync members
+   * are known to be gone. In that case, no other member could record this member's failure.
+   */
+  private boolean areAllOthersGone(MirrorLeg leg) {
+    Member member = leg.member();
+    boolean stays =
+        isOneOfSeveral(leg) && !member.device().isDismissed() && !isAnyOtherHealthy(member);
+    if (stays) {
+      cluster.allFailed();
+    }
+    return stays;
+  }
+
+  /** Returns whether another in-sync member is in use and has no known fault. */
+  private boolean isAnyOtherHealthy(Member member) {
+    return members.readable().stream()
+        .anyMatch(leg -> leg.member() != member && leg.member().device().trouble().isEmpty());
+  }
+
+  /**
+   * Fails members that are known to be gone, even while no client uses the array. A member is
+   * failed only while another in-sync member is healthy, because the healthy member has to record
+   * the failure. An idle array therefore survives an outage of all its disk servers.
+   *
+   * <p>A disk without a connection is not read. The read would fail the disk much later, when the
+   * other members may be offline too.
+   */
+  public void poll() {
+    Map<Member, Long> before = disconnectedSince;
+    disconnectedSince = new HashMap<>();
+    for (MirrorLeg leg : members.current().receiving()) {
+      Member member = leg.member();
+      Optional<String> trouble = member.device().trouble();
+      if (trouble.isEmpty() || !isAnyOtherHealthy(member)) {
+        continue;
+      }
+      if (!member.device().isConnected()) {
+        long now = env.ticker().read();
+        long since = before.getOrDefault(member, now);
+        disconnectedSince.put(member, since);
+        if (now - since >= watch.limitNanos()) {
+          long seconds = TimeUnit.NANOSECONDS.toSeconds(watch.limitNanos());
+          var _ = fail(member.device(), "no answer for %d s; %s".formatted(seconds, trouble.get()));
+        }
+      } else {
+        ParallelMemberIo.attempt(leg, one -> MemberMetadata.readSuperblock(one.member().device()))
+            .ifPresent(members::condemn);
+      }
+    }
+  }
+}

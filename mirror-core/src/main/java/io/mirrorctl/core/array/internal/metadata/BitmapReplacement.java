@@ -1,0 +1,128 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.NextBitmap;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.core.format.OwnershipClaimArea;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+
+/**
+ * The replacement of the bitmap on the members of an array that is being stopped. Replacing an
+ * existing bitmap takes two stops, because the old and the new bitmap would occupy the same
+ * location. The first stop removes the old bitmap, and the second creates the new bitmap. The slots
+ * are written before the superblocks that refer to them, and the superblocks are authoritative.
+ */
+public final class BitmapReplacement {
+  private final NextBitmap next;
+  private final BitmapGeometry geometry;
+
+  private BitmapReplacement(NextBitmap next, BitmapGeometry geometry) {
+    this.next = next;
+    this.geometry = geometry;
+  }
+
+  /** Plans the change, and checks that all members have room for the new bitmap. */
+  public static BitmapReplacement plan(NextBitmap next, MemberSet set) throws ArrayException {
+    long sectors = set.sizeSectors();
+    if (next.kind() == BitmapKind.NONE) {
+      return new BitmapReplacement(next, new BitmapGeometry(sectors, MemberLayout.MAX_CHUNK_BYTES));
+    }
+    long chunk =
+        next.chunkBytes() == 0 ? MemberLayout.defaultChunkBytes(sectors) : next.chunkBytes();
+    BitmapReplacement change = new BitmapReplacement(next, new BitmapGeometry(sectors, chunk));
+    while (next.chunkBytes() == 0
+        && chunk < MemberLayout.MAX_CHUNK_BYTES
+        && !set.legs().stream().allMatch(change::hasRoom)) {
+      chunk *= 2;
+      change = new BitmapReplacement(next, new BitmapGeometry(sectors, chunk));
+    }
+    for (MirrorLeg leg : set.legs()) {
+      if (!change.hasRoom(leg)) {
+        throw ArrayException.failed(
+            "%s has no room for a bitmap of %d slots with chunks of %d bytes before its data; use larger chunks"
+                .formatted(leg.member(), next.slots(), chunk));
+      }
+      if (!leg.member().badBlocks().isEmpty() && change.isOverLog(leg.member().superblock())) {
+        throw ArrayException.failed(
+            "%s has bad blocks, which are logged where the bitmap would be; replace it first"
+                .formatted(leg.member()));
+      }
+    }
+    return change;
+  }
+
+  BitmapKind kind() {
+    return next.kind();
+  }
+
+  private BitmapArea area(Superblock own) {
+    return new BitmapArea(
+        own.superOffset() + MemberLayout.BITMAP_OFFSET, geometry, Math.max(1, next.slots()));
+  }
+
+  private boolean hasRoom(MirrorLeg leg) {
+    Superblock own = leg.member().superblock();
+    long claims =
+        next.kind() == BitmapKind.CLUSTERED ? OwnershipClaimArea.sectors(next.slots()) : 0;
+    return geometry.isSupported() && area(own).range().end() + claims <= own.dataOffset();
+  }
+
+  /**
+   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no such log on
+   * clustered arrays.
+   */
+  private boolean isOverLog(Superblock own) {
+    long log = own.superOffset() + own.bblogOffset();
+    return own.bblogSize() > 0
+        && (next.kind() == BitmapKind.CLUSTERED
+            || area(own).range().overlaps(SectorRange.ofLength(log, own.bblogSize())));
+  }
+
+  /**
+   * Writes the bitmap slots of a member. The member's superblock refers to the new slots from the
+   * next superblock write onward.
+   *
+   * @param clean whether all members are identical; otherwise every bit of the first slot is set
+   */
+  void write(Member member, MemberSet set, boolean clean) throws IOException {
+    Superblock own = member.superblock();
+    if (next.kind() == BitmapKind.NONE) {
+      return;
+    }
+    BlockDevice device = member.device();
+    BitmapSlotInitializer.writeAll(device, area(own), header(own, set.events()), clean);
+    Superblock.Builder told = own.toBuilder().bitmapOffset(MemberLayout.BITMAP_OFFSET);
+    if (isOverLog(own)) {
+      told.bblogSize(0).bblogOffset(0);
+    }
+    member.superblock(told.build());
+    if (next.kind() == BitmapKind.CLUSTERED && OwnershipClaimArea.fits(device)) {
+      OwnershipClaimArea.of(member.superblock(), area(own)).orElseThrow().clear(device);
+    }
+    device.flush();
+  }
+
+  private BitmapHeader header(Superblock own, long events) {
+    boolean clustered = next.kind() == BitmapKind.CLUSTERED;
+    return BitmapHeader.builder()
+        .version(clustered ? BitmapHeader.VERSION_CLUSTERED : BitmapHeader.VERSION_INTERNAL)
+        .uuid(own.setUuid())
+        .events(events)
+        .eventsCleared(events)
+        .syncSize(geometry.syncSizeSectors())
+        .chunksize(geometry.chunkBytes())
+        .nodes(clustered ? next.slots() : 0)
+        .clusterName(next.clusterName())
+        .build();
+  }
+}

@@ -1,0 +1,380 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.BitmapPage;
+import io.mirrorctl.core.bitmap.BitmapStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.BitmapSlotImage;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.WriteTraceCounter;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+
+/**
+ * The on-disk storage of one slot's bitmap. Every page is written to all members that receive
+ * writes. When the call returns, the page is durable on all of those members that have not failed.
+ * An array that has no bitmap or is read-only keeps its bits in memory.
+ */
+public final class BitmapSlotStorage implements BitmapStorage {
+  private final MemberWriteDispatcher writes;
+  private final MemberChanges members;
+  private final int slot;
+  private final boolean inMemory;
+  private volatile BitmapGeometry geometry;
+  private volatile boolean ownsAll;
+  private volatile ParallelMemberIo.LegOperation diskCheck = _ -> {};
+  private volatile IoTask beforeFlush = () -> {};
+
+  public BitmapSlotStorage(
+      MemberWriteDispatcher writes,
+      MemberChanges members,
+      int slot,
+      BitmapGeometry geometry,
+      boolean inMemory) {
+    this.writes = writes;
+    this.members = members;
+    this.slot = slot;
+    this.geometry = geometry;
+    this.inMemory = inMemory;
+  }
+
+  /** Sets the check that fails if a different disk has taken the place of a member. */
+  public void checkDisksBy(ParallelMemberIo.LegOperation check) {
+    diskCheck = check;
+  }
+
+  /**
+   * Sets the task that writes other metadata, such as checksums, that must be durable before bitmap
+   * bits are cleared.
+   */
+  public void beforeFlush(IoTask task) {
+    beforeFlush = task;
+  }
+
+  /** Returns the number of this node's slot. */
+  public int slot() {
+    return slot;
+  }
+
+  public void geometry(BitmapGeometry next) {
+    geometry = next;
+  }
+
+  @Override
+  public void writePages(List<BitmapPage> pages) throws IOException {
+    if (!inMemory) {
+      writes.toReceivers(leg -> {
+        // Check the disk's identity here, because the first write after an idle period updates the
+        // bitmap before it writes data.
+        diskCheck.on(leg);
+        Member member = leg.member();
+        member.exclusively(() -> writePages(member, pages));
+      });
+    }
+  }
+
+  @Override
+  public void flushMembers() throws IOException {
+    beforeFlush.run();
+    writes.flushReceivers();
+  }
+
+  @Override
+  public OptionalLong clearableAtEvents() {
+    MemberSet set = members.current();
+    return set.isComplete() && !members.isUnsettled() && !writes.isDoubtful()
+        ? OptionalLong.of(set.events())
+        : OptionalLong.empty();
+  }
+
+  private void writePages(Member member, List<BitmapPage> pages) throws IOException {
+    BitmapArea area = area(member.superblock(), geometry, slot + 1);
+    boolean single = pages.size() == 1;
+    for (BitmapPage page : pages) {
+      member
+          .device()
+          .write(
+              area.pageOffsetBytes(slot, page.index()),
+              page.image().duplicate(),
+              single ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+    }
+    if (!single) {
+      member.flush();
+    }
+  }
+
+  /**
+   * Rewrites the first bitmap page on one member with its current contents. The caller must be
+   * inside {@code Member.exclusively}.
+   */
+  public void writeFirstPage(Member member, WriteIntentBitmap bitmap) throws IOException {
+    if (inMemory) {
+      return;
+    }
+    ByteBuffer image = ByteBuffer.allocate(BitmapPage.BYTES);
+    bitmap.copyFirstPage(image);
+    writePages(member, List.of(new BitmapPage(0, image)));
+  }
+
+  /** Makes this node responsible for all other slots too, which are empty. */
+  public void ownAllSlots() {
+    ownsAll = true;
+  }
+
+  /**
+   * Clears the other nodes' slots on members that are being rebuilt, if this node is responsible
+   * for those slots. The slot contents that a member had before it joined the array are
+   * meaningless.
+   */
+  public void writeVacantSlots(BitmapHeader own) throws IOException {
+    if (inMemory || !ownsAll || own.slots() == 1) {
+      return;
+    }
+    writes.toReceivers(leg -> {
+      if (leg.isRecovering()) {
+        vacate(leg.member(), own, Set.of());
+        leg.member().flush();
+      }
+    });
+  }
+
+  /**
+   * Writes this node's slot, and optionally all other slots, to a member that starts receiving
+   * writes. I/O must be paused.
+   *
+   * @param inUse the slots of other nodes, which those nodes write again later; empty to write only
+   *     this node's slot
+   */
+  public void introduce(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
+      throws IOException {
+    BitmapHeader own = bitmap.header();
+    BitmapArea area = area(member.superblock(), geometry, own.slots());
+    if (inUse.isPresent()) {
+      vacate(member, own, inUse.get());
+      for (int number : inUse.get()) {
+        copySlot(number, area, member);
+      }
+    }
+    bitmap.copyTo((index, image) ->
+        member.device().write(area.pageOffsetBytes(slot, index), image, WriteOption.NONE));
+    member.flush();
+  }
+
+  /**
+   * Clears the unused slots on a member that is not in sync. Each cleared slot receives the trace
+   * counter from the in-sync members. Without these counters, the member would be mistaken for a
+   * restored snapshot after its next failure.
+   *
+   * @param inUse the slots of other nodes
+   */
+  void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
+    BitmapArea area = area(member.superblock(), geometry, own.slots());
+    BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
+    WriteTraceCounter[] traces = inSyncTraces(own.slots());
+    for (int number = 0; number < own.slots(); number++) {
+      if (number != slot && !inUse.contains(number)) {
+        BitmapSlotInitializer.write(member.device(), area, number, vacant, traces[number]);
+      }
+    }
+  }
+
+  /**
+   * Reads the highest trace counter of each slot from the in-sync members. A read error on an
+   * in-sync member is ignored, because it must not fail the new member. At worst, a missing counter
+   * causes a full rebuild later.
+   */
+  private WriteTraceCounter[] inSyncTraces(int slots) {
+    var traces = new WriteTraceCounter[slots];
+    Arrays.fill(traces, WriteTraceCounter.NONE);
+    for (MirrorLeg leg : members.readable()) {
+      try {
+        CandidateDisk source = CandidateDisk.read(leg.member().device());
+        for (int number = 0; number < slots; number++) {
+          traces[number] = traces[number].max(source.metadata().readTrace(source.device(), number));
+        }
+      } catch (IOException unreadable) {
+        // The remaining members have the same traces.
+      }
+    }
+    return traces;
+  }
+
+  /**
+   * Records a new array size in the unused slots. The bits in those slots are preserved, because a
+   * dead node may have left bits set. I/O must be paused.
+   *
+   * @param inUse the slots of other nodes
+   */
+  void resizeVacantSlots(Member member, BitmapHeader own, BitmapGeometry next, Set<Integer> inUse)
+      throws IOException {
+    BitmapArea area = area(member.superblock(), next, own.slots());
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (int number = 0; number < own.slots(); number++) {
+      if (number == slot || inUse.contains(number)) {
+        continue;
+      }
+      member.device().read(area.pageOffsetBytes(number, 0), page.clear());
+      if (BitmapHeaderCodec.decode(page.clear())
+          instanceof BitmapHeaderReadResult.Valid(var header)) {
+        BitmapHeaderCodec.encodeInto(
+            page, header.toBuilder().syncSize(next.syncSizeSectors()).build());
+        member.device().write(area.pageOffsetBytes(number, 0), page, WriteOption.NONE);
+      }
+    }
+    member.flush();
+  }
+
+  /**
+   * Copies another node's slot from an in-sync member to a new member. The slot's owner normally
+   * rewrites the slot when it learns of the new member. The copy is still needed, because a node
+   * that is about to leave with bits set does not rewrite its slot.
+   */
+  private void copySlot(int number, BitmapArea area, Member to) throws IOException {
+    IOException failure =
+        new DeviceException(IoFailure.OTHER, "there is no in-sync member to copy from");
+    for (MirrorLeg leg : members.readable()) {
+      try {
+        copySlot(number, leg.member(), area, to);
+        return;
+      } catch (IOException e) {
+        failure = e;
+      }
+    }
+    throw failure;
+  }
+
+  private void copySlot(int number, Member from, BitmapArea area, Member to) throws IOException {
+    BitmapArea source = area(from.superblock(), geometry, area.slots());
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (long index = 0; index < geometry.pages(); index++) {
+      from.device().read(source.pageOffsetBytes(number, index), page.clear());
+      to.device().write(area.pageOffsetBytes(number, index), page.flip(), WriteOption.NONE);
+    }
+  }
+
+  /**
+   * Merges the bits of another node's slot from every in-sync member into the bitmap. A member
+   * whose bits cannot be read is marked faulty, because that member may have a bit that the other
+   * members lack.
+   */
+  public void load(int other, WriteIntentBitmap bitmap) throws IOException {
+    load(other, bitmap, false);
+  }
+
+  /** Loads a slot; see {@link WriteIntentBitmap#load(BitmapGeometry, ByteBuffer, boolean)}. */
+  public void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
+    for (MirrorLeg leg : members.readable()) {
+      try {
+        loadSlot(CandidateDisk.read(leg.member().device()), other, bitmap, tracked);
+      } catch (IOException e) {
+        writes.lose(new ParallelMemberIo.Failure(leg, e));
+        throw new DeviceException(
+            DeviceException.kindOf(e),
+            "bitmap slot %d cannot be read: %s".formatted(other, e.getMessage()),
+            e);
+      }
+    }
+  }
+
+  /**
+   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for a different
+   * array size, its bits apply to the chunks that they cover. All further chunks are marked as
+   * needing a resync.
+   */
+  public static void loadSlot(
+      CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
+      throws IOException {
+    BitmapSlotImage image = candidate.metadata().readSlot(candidate.device(), slot);
+    BitmapGeometry then = image.geometry();
+    BitmapGeometry now = bitmap.geometry();
+    if (then.equals(now)) {
+      bitmap.load(now, image.bits(), tracked);
+      return;
+    }
+    byte[] fitted = new byte[Math.toIntExact(now.bitmapBytes())];
+    if (then.chunkBytes() == now.chunkBytes()) {
+      ByteBuffer bits = image.bits();
+      int known = Math.min(fitted.length, bits.remaining());
+      bits.get(fitted, 0, known);
+      if (then.syncSizeSectors() < now.syncSizeSectors()) {
+        Arrays.fill(fitted, Math.max(0, known - 1), fitted.length, (byte) 0xFF);
+      }
+    } else {
+      Arrays.fill(fitted, (byte) 0xFF);
+    }
+    bitmap.load(now, ByteBuffer.wrap(fitted), tracked);
+  }
+
+  /**
+   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise the
+   * highest value could be lost when another node's slot is cleared.
+   */
+  public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
+    long cleared = eventsClearedByOthers();
+    if (cleared > bitmap.header().eventsCleared()) {
+      bitmap.updateHeader(header ->
+          header.toBuilder().eventsCleared(Math.max(cleared, header.eventsCleared())).build());
+    }
+  }
+
+  /** Returns the highest events_cleared of all slots on all in-sync members. */
+  public long eventsClearedByOthers() throws IOException {
+    long cleared = 0;
+    for (MirrorLeg leg : members.readable()) {
+      cleared = Math.max(cleared, CandidateDisk.read(leg.member().device()).eventsCleared());
+    }
+    return cleared;
+  }
+
+  /** Durably clears another node's slot on every member that receives writes. */
+  public void clear(int other, BitmapHeader own) throws IOException {
+    BitmapHeader empty = own.toBuilder().events(0).build();
+    WriteTraceCounter last = traceOf(other);
+    WriteTraceCounter next = last.isKnown() ? last.next(1) : last;
+    writes.toReceivers(leg -> {
+      BitmapSlotInitializer.write(
+          leg.member().device(),
+          area(leg.member().superblock(), geometry, own.slots()),
+          other,
+          empty,
+          next);
+      leg.member().flush();
+    });
+  }
+
+  /** Returns the highest trace of a slot on any in-sync member. */
+  private WriteTraceCounter traceOf(int other) throws IOException {
+    WriteTraceCounter last = WriteTraceCounter.NONE;
+    for (MirrorLeg leg : members.readable()) {
+      BlockDevice device = leg.member().device();
+      last = last.max(CandidateDisk.read(device).metadata().readTrace(device, other));
+    }
+    return last;
+  }
+
+  /** Returns the location of the slots on a member. */
+  public static BitmapArea area(Superblock superblock, BitmapGeometry geometry, int slots) {
+    return new BitmapArea(superblock.superOffset() + superblock.bitmapOffset(), geometry, slots);
+  }
+}

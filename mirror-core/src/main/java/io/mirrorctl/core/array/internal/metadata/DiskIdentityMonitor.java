@@ -1,0 +1,281 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.MemberVerifier.Mismatch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.VolatileCacheDevice;
+import io.mirrorctl.core.block.WrongDiskException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The registry of the disks that an array expects to find behind its member devices. After a lost
+ * connection, the device that responds must {@linkplain MemberVerifier prove} that it is the
+ * expected disk; otherwise the array treats the disk as offline. Local disks have no connection and
+ * are {@linkplain #check checked} periodically instead, because a member file may have been
+ * overwritten with another file, or a volume may have been given different storage.
+ *
+ * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
+ */
+public final class DiskIdentityMonitor {
+  private static final System.Logger LOG = System.getLogger(DiskIdentityMonitor.class.getName());
+
+  /** The minimum interval between brief checks of a local disk. */
+  private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /**
+   * How long a disk may lack the writes of other nodes. The period is longer than the time that a
+   * node takes to stop using an array after losing access to a disk.
+   */
+  private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
+
+  /** How thoroughly a disk is checked. */
+  public enum CheckLevel {
+    /**
+     * Checks that the disk has this node's writes, unless the disk was checked within the last
+     * second.
+     */
+    BRIEF,
+    /**
+     * Also checks that the disk has the writes of other nodes, but reports missing writes only
+     * after a grace period.
+     */
+    PATIENT,
+    /**
+     * Also checks that the disk has the writes of other nodes, which detects a disk that is only a
+     * copy of the member.
+     */
+    CLOSE
+  }
+
+  private final MemberChanges members;
+  private final MemberVerifier proof;
+  private final boolean isShared;
+  private final Consumer<ArrayEvent> events;
+  private final Ticker ticker;
+  private final Map<UUID, Expected> all = new ConcurrentHashMap<>();
+  private volatile Consumer<String> whenTaken = _ -> {};
+  private volatile Consumer<String> whenLastIsLost = _ -> {};
+
+  public DiskIdentityMonitor(
+      MemberChanges members,
+      MemberVerifier proof,
+      boolean isShared,
+      Consumer<ArrayEvent> events,
+      Ticker ticker) {
+    this.members = members;
+    this.proof = proof;
+    this.isShared = isShared;
+    this.events = events;
+    this.ticker = ticker;
+  }
+
+  /**
+   * Starts expecting the given disk behind the device, even if its superblock has yet to be
+   * written. If the connection is lost before the superblock is written, the operation on the disk
+   * fails.
+   *
+   * @param uuid the disk's device UUID
+   */
+  public void add(BlockDevice device, UUID uuid) {
+    if (device instanceof VolatileCacheDevice disk) {
+      var expected = new Expected(device.name(), uuid, disk.isRemote());
+      MemberSet set = members.current();
+      all.keySet().removeIf(other -> !set.has(other)); // These disks have left the array.
+      all.put(uuid, expected);
+      disk.setAdmission(expected);
+    }
+    if (device instanceof MemberDevice member) {
+      member.followShutdowns();
+    }
+  }
+
+  /**
+   * Starts expecting a member whose superblock has been read. The disk is verified immediately,
+   * because the device may have reconnected since that read.
+   *
+   * @throws ArrayException if the device now refers to a different disk
+   */
+  public void add(Member member) throws ArrayException {
+    add(member.device(), member.uuid());
+    Expected expected = all.get(member.uuid());
+    if (expected == null || !expected.isRemote) {
+      return;
+    }
+    Optional<Mismatch> other;
+    try {
+      other = proof.findMismatch(member.device(), member.uuid(), true);
+    } catch (IOException e) {
+      return; // The array itself handles a disk that cannot be read.
+    }
+    if (other.isPresent()) {
+      throw ArrayException.failed(
+          "another disk has appeared at %s since it was opened: it has %s"
+              .formatted(member, other.get().contents()));
+    }
+  }
+
+  /**
+   * Sets the listeners that receive the reason why the array must stop on this node.
+   *
+   * @param taken called if another process has the array in use
+   * @param lastIsLost called if a different disk has replaced the last member that has all data
+   */
+  public void whenLost(Consumer<String> taken, Consumer<String> lastIsLost) {
+    whenTaken = taken;
+    whenLastIsLost = lastIsLost;
+  }
+
+  /**
+   * Performs a brief {@link #check(MirrorLeg, CheckLevel)} before a metadata write, which may be
+   * the first write after an idle period.
+   */
+  public void check(MirrorLeg leg) throws DeviceException {
+    check(leg, CheckLevel.BRIEF);
+  }
+
+  /**
+   * Checks whether a local disk is still the member, and fails the member if the disk is different.
+   * A disk that cannot be read passes the check, because the array handles read errors separately.
+   *
+   * @throws DeviceException if the device refers to a different disk
+   */
+  public void check(MirrorLeg leg, CheckLevel how) throws DeviceException {
+    Expected expected = all.get(leg.member().uuid());
+    if (expected == null || (expected.isRemote && !(how != CheckLevel.BRIEF && isShared))) {
+      return;
+    }
+    Mismatch other = expected.verify(leg.member().device(), how).orElse(null);
+    if (other == null) {
+      return;
+    }
+    var cause =
+        new DeviceException(
+            IoFailure.GONE, "another disk is at this address, with " + other.contents());
+    String reason = "%s has %s".formatted(leg.member(), other.contents());
+    if (other.isTaken()) {
+      whenTaken.accept(reason);
+    } else if (!members.condemn(new ParallelMemberIo.Failure(leg, cause))) {
+      whenLastIsLost.accept(reason);
+    }
+    throw cause;
+  }
+
+  /**
+   * Returns the members at whose address a different disk responds. A member stays listed until its
+   * server has the correct disk again.
+   */
+  public List<ArrayWait> waits() {
+    MemberSet set = members.current();
+    return all.values().stream()
+        .filter(expected -> expected.isRemote && set.has(expected.uuid))
+        .map(expected -> expected.found)
+        .filter(found -> found != null)
+        .<ArrayWait>map(found ->
+            new ArrayWait.OtherDisk(
+                found.disk,
+                found.contents,
+                TimeUnit.NANOSECONDS.toMillis(ticker.read() - found.since)))
+        .toList();
+  }
+
+  /** A different disk at a member's address, with the ticker time at which it was first seen. */
+  private record Found(String disk, String contents, long since) {}
+
+  private final class Expected implements VolatileCacheDevice.Admission {
+    private final String name;
+    private final UUID uuid;
+    private final boolean isRemote;
+    private volatile @Nullable Found found;
+    private volatile long lookedAt = ticker.read();
+
+    /**
+     * The time since which the disk has lacked only the writes of other nodes, or null if those
+     * writes are not missing.
+     */
+    private volatile @Nullable Long laggingSince;
+
+    Expected(String name, UUID uuid, boolean isRemote) {
+      this.name = name;
+      this.uuid = uuid;
+      this.isRemote = isRemote;
+    }
+
+    Optional<Mismatch> verify(BlockDevice disk, CheckLevel how) {
+      long begun = ticker.read();
+      if (how == CheckLevel.BRIEF && begun - lookedAt < CHECK_INTERVAL_NANOS) {
+        return Optional.empty();
+      }
+      try {
+        Optional<Mismatch> other = proof.findMismatch(disk, uuid, how != CheckLevel.BRIEF);
+        lookedAt = begun;
+        if (how == CheckLevel.PATIENT && isWithinGracePeriod(other, begun)) {
+          return Optional.empty();
+        }
+        note(other);
+        return other;
+      } catch (IOException e) {
+        return Optional.empty();
+      }
+    }
+
+    private boolean isWithinGracePeriod(Optional<Mismatch> other, long now) {
+      if (other.filter(Mismatch::isByOthers).isEmpty()) {
+        laggingSince = null;
+        return false;
+      }
+      Long since = laggingSince;
+      if (since == null) {
+        laggingSince = now;
+      }
+      return since == null || now - since < LAG_GRACE_NANOS;
+    }
+
+    @Override
+    public void check(BlockDevice disk) throws IOException {
+      Optional<Mismatch> other = proof.findMismatch(disk, uuid, true);
+      note(other);
+      if (other.isPresent()) {
+        throw new WrongDiskException(
+            "another disk now responds at this address, with " + other.get().contents());
+      }
+    }
+
+    private void note(Optional<Mismatch> other) {
+      Found before = found;
+      if (other.isEmpty()) {
+        found = null;
+        return;
+      }
+      String contents = other.get().contents();
+      if (before == null || !before.contents.equals(contents)) {
+        found = new Found(name, contents, before == null ? ticker.read() : before.since);
+        LOG.log(
+            Level.WARNING,
+            "{0} is not used: another disk has appeared there, with {1}",
+            name,
+            contents);
+        events.accept(new ArrayEvent.OtherDisk(name, contents));
+      }
+    }
+  }
+}

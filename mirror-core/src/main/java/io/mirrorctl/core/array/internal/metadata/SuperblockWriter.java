@@ -1,0 +1,461 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import static java.util.Objects.requireNonNull;
+import static java.util.stream.Collectors.partitioningBy;
+
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockLogLayout;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockExtension;
+import io.mirrorctl.core.format.SuperblockFeature;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * The writer of the superblocks of all members that are not faulty. The array-wide fields are the
+ * same on each member, and are durable before a write method returns (invariant I5).
+ */
+public final class SuperblockWriter {
+  /**
+   * A listener for metadata whose location depends on the array size in the superblocks. Both
+   * methods are called while I/O is paused.
+   */
+  public interface ResizeListener {
+    /**
+     * Called before superblocks with a different array size are written. Returns the members that
+     * failed.
+     */
+    List<ParallelMemberIo.Failure> resizing(MemberSet next);
+
+    /** Called when this node has switched to the new size. */
+    void resized();
+  }
+
+  private final Env env;
+  private volatile Optional<ResizeListener> resizeListener = Optional.empty();
+  private volatile SectorSize sectorSize;
+  private volatile BitmapKind kind;
+  private volatile Optional<BitmapReplacement> bitmapChange = Optional.empty();
+  private volatile boolean keepsRedo;
+  private volatile Optional<ChecksumArea> checksums = Optional.empty();
+
+  /** Whether checksums are enabled although they may not be maintained at the moment. */
+  private volatile boolean checksumsPending;
+
+  /**
+   * The number of sectors known to be in sync: MAX_SECTOR when the array is clean, 0 while it may
+   * be written.
+   */
+  private volatile long resyncOffset;
+
+  public SuperblockWriter(BitmapKind kind, SectorSize sectorSize, Env env) {
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.env = env;
+  }
+
+  /** Returns the bitmap that must be written to the members before their superblocks, if any. */
+  Optional<BitmapReplacement> bitmapChange() {
+    return bitmapChange;
+  }
+
+  /** Sets the value of {@link Superblock#keepsRedo} that all superblocks record from now on. */
+  public void keepsRedo(boolean value) {
+    keepsRedo = value;
+  }
+
+  /**
+   * Sets the checksum area, which determines the value of {@link Superblock#keepsChecksums} that
+   * all superblocks record from now on.
+   */
+  public void keepsChecksums(Optional<ChecksumArea> area) {
+    checksums = area;
+  }
+
+  public void resizeListener(Optional<ResizeListener> listener) {
+    resizeListener = listener;
+  }
+
+  /**
+   * Returns the resize listener, if one is set and the array size differs between the two member
+   * sets.
+   */
+  public Optional<ResizeListener> resizeListener(MemberSet before, MemberSet next) {
+    return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
+  }
+
+  /** Sets the bitmap that the superblocks record from now on. */
+  public void changeBitmap(BitmapReplacement change) {
+    kind = change.kind();
+    bitmapChange = Optional.of(change);
+  }
+
+  /** Sets the sector size that all superblocks record from now on. */
+  public void sectorSize(SectorSize size) {
+    sectorSize = size;
+  }
+
+  /**
+   * Sets whether checksums are pending, which means enabled but possibly not maintained at the
+   * moment. While checksums are pending, the superblocks record {@link
+   * SuperblockExtension#expectsChecksums} even without a checksum area, so that a crash cannot
+   * disable checksums silently.
+   */
+  public void checksumsPending(boolean pending) {
+    checksumsPending = pending;
+  }
+
+  public boolean areChecksumsPending() {
+    return checksumsPending;
+  }
+
+  /**
+   * Returns the creation time to write, without the microseconds that earlier releases stored.
+   *
+   * <p>mdadm refuses to assemble disks whose creation times differ. The microseconds are therefore
+   * kept while a member is missing or faulty. Once any member has the corrected time, all other
+   * members receive it too.
+   */
+  private static long ctime(Superblock own, MemberSet set) {
+    long seconds = own.ctimeSeconds();
+    boolean allWritable = !set.isDegraded() && set.legs().stream().noneMatch(MirrorLeg::isFaulty);
+    boolean begun =
+        set.legs().stream().anyMatch(leg -> leg.member().superblock().ctime() == seconds);
+    return allWritable || begun ? seconds : own.ctime();
+  }
+
+  public void resyncOffset(long sectors) {
+    resyncOffset = sectors;
+  }
+
+  long resyncOffset() {
+    return resyncOffset;
+  }
+
+  /**
+   * Raises the event count of each lagging member that is to be rebuilt, so that the count matches
+   * the other members. The next {@link #write} lists the lagging members as active, and an active
+   * member with a low event count would look stale.
+   */
+  public List<ParallelMemberIo.Failure> catchUp(MemberSet set) {
+    Superblock newest = newest(set);
+    List<MirrorLeg> behind =
+        set.legs().stream().filter(leg -> leg.isRecovering() && isBehind(leg, newest)).toList();
+    return ParallelMemberIo.run(behind, leg -> writeOne(leg, caughtUp(leg, newest)), env.io());
+  }
+
+  /**
+   * Writes the superblocks, starting with the in-sync members. If no in-sync member can be written,
+   * spares and rebuilding members are not written either. A higher event count on those members
+   * would make the in-sync members look stale.
+   *
+   * <p>In-sync members with a lagging event count are written first. This order ensures that no
+   * member lags by two events, and thus looks stale, if this node dies between two writes. If
+   * several members lag, they first receive the same event count as the others.
+   *
+   * @param before the member set that the superblocks record now
+   * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark
+   *     the departing members as leaving, which does not yet allow the array to start without them
+   */
+  public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
+    ImmutableIntArray roles = roles(before, set);
+    ParallelMemberIo.LegOperation inSync =
+        leg -> writeInSync(leg, compose(leg, set, roles), concludes);
+    Superblock newest = newest(set);
+    Map<Boolean, List<MirrorLeg>> byBehind =
+        set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
+    List<MirrorLeg> behind = requireNonNull(byBehind.get(true));
+    List<ParallelMemberIo.Failure> failures =
+        behind.size() < 2 ? List.of() : repeat(before, behind, newest.events(), concludes);
+    if (failures.isEmpty()) {
+      failures = ParallelMemberIo.run(behind, inSync, env.io());
+    }
+    if (failures.isEmpty()) {
+      failures = ParallelMemberIo.run(requireNonNull(byBehind.get(false)), inSync, env.io());
+    }
+    List<MirrorLeg> others =
+        set.legs().stream().filter(leg -> !leg.isFaulty() && !leg.isInSync()).toList();
+    return failures.isEmpty()
+        ? ParallelMemberIo.run(others, leg -> writeOne(leg, compose(leg, set, roles)), env.io())
+        : failures;
+  }
+
+  /**
+   * Updates the superblocks of lagging members to the member set that the other members already
+   * record.
+   */
+  private List<ParallelMemberIo.Failure> repeat(
+      MemberSet told, List<MirrorLeg> behind, long events, boolean concludes) {
+    ImmutableIntArray roles = roles(told, told);
+    return ParallelMemberIo.run(
+        behind,
+        leg -> {
+          MirrorLeg now = told.find(leg.member()).orElse(leg);
+          Superblock next = compose(now, told, roles).toBuilder().events(events).build();
+          writeInSync(leg, next, concludes);
+        },
+        env.io());
+  }
+
+  private static void writeInSync(MirrorLeg leg, Superblock next, boolean concludes)
+      throws IOException {
+    // No member is marked as leaving when the clustered bitmap is being removed.
+    boolean marks = concludes && next.has(SuperblockFeature.CLUSTERED);
+    writeOne(leg, marks ? leaving(leg.member().superblock(), next) : next);
+  }
+
+  private static Superblock newest(MemberSet set) {
+    return set.inSync().stream()
+        .map(leg -> leg.member().superblock())
+        .max(Comparator.comparingLong(Superblock::events))
+        .orElseThrow();
+  }
+
+  private static boolean isBehind(MirrorLeg leg, Superblock newest) {
+    return leg.member().superblock().events() < newest.events();
+  }
+
+  /**
+   * Returns the interim superblock for a member that is to be rebuilt, until the other members list
+   * it as active. The interim superblock states that the member holds no data.
+   */
+  private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
+    Superblock.Builder next =
+        leg.member().superblock().toBuilder()
+            .events(newest.events())
+            .devRoles(newest.settled().devRoles())
+            .without(SuperblockFeature.RECOVERY_BITMAP)
+            .without(SuperblockFeature.REPLACEMENT)
+            .with(SuperblockFeature.RECOVERY_OFFSET)
+            .recoveryOffset(0);
+    boolean replaces = leg.state() instanceof MemberState.Recovering r && r.replacement();
+    return replaces ? next.with(SuperblockFeature.REPLACEMENT).build() : next.build();
+  }
+
+  /** Records the leaving members as excluded, once all nodes have adopted the new member set. */
+  List<ParallelMemberIo.Failure> conclude(MemberSet set) {
+    List<MirrorLeg> pending =
+        set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
+    return ParallelMemberIo.run(
+        pending, leg -> writeOne(leg, leg.member().superblock().settled()), env.io());
+  }
+
+  /**
+   * Returns a superblock in which newly failed members are marked as leaving and keep their roles
+   * for now. A failed member whose role passes to another member is not marked.
+   */
+  private static Superblock leaving(Superblock own, Superblock next) {
+    int[] roles = next.devRoles().toArray();
+    long leaving = 0;
+    for (int number = 0; number < Math.min(roles.length, Long.SIZE); number++) {
+      int role = own.roleOf(number);
+      if (roles[number] == Superblock.ROLE_FAULTY
+          && role < next.raidDisks()
+          && !next.devRoles().contains(role)) {
+        roles[number] = role;
+        leaving |= 1L << number;
+      }
+    }
+    return next.toBuilder()
+        .recoveryOffset(leaving)
+        .devRoles(ImmutableIntArray.copyOf(roles))
+        .build();
+  }
+
+  /**
+   * Rewrites the current superblocks and bad-block logs, because a late write may have overwritten
+   * them with older contents.
+   */
+  public List<ParallelMemberIo.Failure> rewrite(MemberSet set) {
+    List<MirrorLeg> logged =
+        set.receiving().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
+    List<ParallelMemberIo.Failure> failures =
+        new ArrayList<>(
+            ParallelMemberIo.run(logged, leg -> rewriteBadBlocks(leg.member()), env.io()));
+    failures.addAll(write(set, set, false));
+    return failures;
+  }
+
+  /**
+   * Rewrites the bad-block log at its current location, because the other nodes locate the log
+   * through their in-memory copies of the superblock.
+   */
+  private static void rewriteBadBlocks(Member member) throws IOException {
+    Superblock own = member.superblock();
+    writeLog(member, own, own.bblogOffset(), member.badBlocks().onDisk());
+  }
+
+  private static void writeLog(Member member, Superblock own, int place, BadBlockLog log)
+      throws IOException {
+    member
+        .device()
+        .write(
+            (own.superOffset() + place) * SectorRange.SECTOR_BYTES,
+            log.encode(own.bblogShift(), own.bblogSize()),
+            WriteOption.ONLY_DURABLE);
+  }
+
+  private static void writeOne(MirrorLeg leg, Superblock superblock) throws IOException {
+    Member member = leg.member();
+    BadBlockLog log = member.badBlocks().toStore(superblock);
+    boolean logged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
+    Superblock next = logged ? writeBadBlocks(member, superblock, log) : superblock;
+    member.recordSent(next);
+    store(member.device(), next);
+    member.superblock(next);
+    member.badBlocks().stored(log);
+  }
+
+  /** Durably writes a superblock to its location on a disk. */
+  public static void store(BlockDevice disk, Superblock superblock) throws IOException {
+    long place = superblock.superOffset() * SectorRange.SECTOR_BYTES;
+    disk.write(place, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
+  }
+
+  /** Writes the bad-block log, and returns the superblock that records its new location. */
+  private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
+      throws IOException {
+    int place =
+        BadBlockLogLayout.hasClusteredLog(superblock)
+            ? BadBlockLogLayout.other(superblock.bblogOffset())
+            : superblock.bblogOffset();
+    // The writes that repaired the sectors must be durable before the log stops listing them as
+    // bad.
+    member.flush();
+    writeLog(member, superblock, place, log);
+    return superblock.toBuilder().bblogOffset(place).build();
+  }
+
+  private Superblock compose(MirrorLeg leg, MemberSet set, ImmutableIntArray roles) {
+    Superblock own = leg.member().superblock();
+    Superblock.Builder next =
+        own.toBuilder()
+            .featureMap(0)
+            .size(set.sizeSectors())
+            .dataSize(Math.max(own.dataSize(), usedSectors(leg.member(), set)))
+            .raidDisks(set.raidDisks())
+            .events(set.events())
+            .utime(Superblock.toRawTime(env.wallClock().instant()))
+            .keepsRedo(keepsRedo)
+            .keepsChecksums(checksums.isPresent())
+            .resyncOffset(resyncOffset)
+            .ctime(ctime(own, set))
+            .logicalBlockSize(sectorSize.logicalBlockSize())
+            .newLayout(sectorSize.extension(checksums.isPresent() || checksumsPending).encode())
+            .recoveryOffset(0)
+            .cntCorrectedRead(own.cntCorrectedRead() + leg.member().takeCorrectedReads())
+            .devRoles(roles);
+    if (kind != BitmapKind.NONE) {
+      next.with(SuperblockFeature.BITMAP_OFFSET);
+    } else {
+      next.bitmapOffset(0);
+    }
+    if (kind == BitmapKind.CLUSTERED) {
+      next.with(SuperblockFeature.CLUSTERED);
+    }
+    if (!leg.member().badBlocks().isEmpty()) {
+      next.with(SuperblockFeature.BAD_BLOCKS);
+    }
+    if (leg.state() instanceof MemberState.Recovering recovering) {
+      next.with(SuperblockFeature.RECOVERY_OFFSET)
+          .recoveryOffset(Math.min(recovering.recoveryOffset(), set.sizeSectors()));
+      if (recovering.byBitmap()) {
+        next.with(SuperblockFeature.RECOVERY_BITMAP);
+      }
+      if (recovering.replacement()) {
+        next.with(SuperblockFeature.REPLACEMENT);
+      }
+    }
+    return next.build();
+  }
+
+  /**
+   * Returns the number of sectors in use, including the checksums unless the disk is a spare that
+   * has no space for them.
+   */
+  private long usedSectors(Member member, MemberSet set) {
+    long room =
+        member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
+    return checksums
+        .map(area ->
+            area.resized(set.sizeSectors() * SectorRange.SECTOR_BYTES).end()
+                / SectorRange.SECTOR_BYTES)
+        .filter(end -> end <= room)
+        .orElse(set.sizeSectors());
+  }
+
+  /**
+   * Returns the dev_roles table, which is indexed by dev_number and is long enough for every member
+   * that this array has ever had.
+   */
+  private static ImmutableIntArray roles(MemberSet before, MemberSet set) {
+    int length = 0;
+    for (MirrorLeg leg : set.legs()) {
+      Superblock own = leg.member().superblock();
+      length = Math.max(length, Math.max(own.devRoles().length(), own.devNumber() + 1));
+    }
+    for (MirrorLeg leg : before.legs()) {
+      length = Math.max(length, leg.member().devNumber() + 1);
+    }
+    int[] roles = new int[length];
+    Arrays.fill(roles, Superblock.ROLE_SPARE);
+    excludeRemovedSpares(before, roles);
+    for (MirrorLeg leg : set.legs()) {
+      roles[leg.member().devNumber()] =
+          switch (leg.state()) {
+            case MemberState.InSync _, MemberState.Recovering _ -> leg.role();
+            case MemberState.Spare _ -> Superblock.ROLE_SPARE;
+            case MemberState.Faulty _ -> Superblock.ROLE_FAULTY;
+          };
+    }
+    return ImmutableIntArray.copyOf(roles);
+  }
+
+  /**
+   * Keeps the device numbers of removed spares marked as faulty. A removed spare's own superblock
+   * still marks it as a spare, so it would otherwise rejoin whenever its disk is available. A
+   * removed active member needs no such mark, because the superblocks show that the array continued
+   * without that member in its role.
+   */
+  private static void excludeRemovedSpares(MemberSet before, int[] roles) {
+    Superblock any = before.superblock();
+    for (int number = 0; number < roles.length; number++) {
+      if (any.roleOf(number) == Superblock.ROLE_FAULTY) {
+        roles[number] = Superblock.ROLE_FAULTY;
+      }
+    }
+    for (MirrorLeg leg : before.legs()) {
+      Superblock own = leg.member().superblock();
+      if (own.devNumber() < roles.length) {
+        roles[own.devNumber()] = own.isActive() ? Superblock.ROLE_SPARE : Superblock.ROLE_FAULTY;
+      }
+    }
+  }
+
+  /**
+   * Returns whether a superblock only announces an incoming disk to other nodes. Such a superblock
+   * lists no member, not even its own disk.
+   */
+  public static boolean isAnnouncement(Superblock superblock) {
+    return superblock.events() == 0 && superblock.devRoles().isEmpty();
+  }
+}

@@ -1,0 +1,179 @@
+package io.mirrorctl.core.array.internal.ownership;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
+import io.mirrorctl.core.format.OwnershipClaimBlock;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import java.io.InterruptedIOException;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.LongSupplier;
+
+/**
+ * A monitor that determines whether another owner's ownership record (claim) is live or abandoned.
+ * A claim is live if its block has changed since it was first seen. A claim is silent if its block
+ * has not changed for more than three of the owner's renewal intervals. At most one interval is
+ * counted between two polls, because a stall of this host or of the disk may also have kept the
+ * owner from writing.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class OwnerLivenessMonitor {
+  private static final long MARGIN_MILLIS = 1000;
+
+  static final Duration POLL_INTERVAL = Duration.ofMillis(250);
+
+  /** The renewal interval assumed for a block that cannot be decoded. */
+  private static final int UNKNOWN_INTERVAL_MILLIS = 10_000;
+
+  private final UUID array;
+  private final ArrayOwnerIdentity own;
+  private final LongSupplier millis;
+  private final Map<Key, Seen> seen = new HashMap<>();
+
+  private record Key(UUID member, int slot) {}
+
+  /**
+   * A claim that has not changed between polls.
+   *
+   * @param at the time at which the last poll ended
+   * @param silent how long the owner has had the opportunity to renew the claim, in milliseconds
+   */
+  private record Seen(OwnershipClaimReadResult read, long at, long silent) {}
+
+  /** The state of a slot's claim, as determined by the polls so far. */
+  enum ClaimState {
+    /** No owner from another ensemble holds the claim. */
+    NOTHING,
+    /** An owner from another ensemble holds the claim and may be alive. */
+    UNKNOWN,
+    /** An owner from another ensemble holds the claim and is renewing it. */
+    LIVING,
+    /**
+     * An owner from another ensemble holds the claim, but has not renewed it for too long to be
+     * alive.
+     */
+    SILENT
+  }
+
+  /**
+   * Creates a watch.
+   *
+   * @param millis a monotonic clock
+   */
+  OwnerLivenessMonitor(UUID array, ArrayOwnerIdentity own, LongSupplier millis) {
+    this.array = array;
+    this.own = own;
+    this.millis = millis;
+  }
+
+  long now() {
+    return millis.getAsLong();
+  }
+
+  /**
+   * Evaluates the claim blocks of a member and returns the state of each slot.
+   *
+   * @param asked the time of {@link #now} at which the read of the blocks began; they may not
+   *     reflect later changes
+   */
+  synchronized List<ClaimState> observe(
+      UUID member, long asked, List<OwnershipClaimReadResult> blocks) {
+    ClaimState[] sights = new ClaimState[blocks.size()];
+    for (int slot = 0; slot < sights.length; slot++) {
+      sights[slot] = observe(new Key(member, slot), asked, blocks.get(slot));
+    }
+    return List.of(sights);
+  }
+
+  private ClaimState observe(Key key, long asked, OwnershipClaimReadResult read) {
+    if (!isForeign(read) || !isHeld(read)) {
+      seen.remove(key);
+      return ClaimState.NOTHING;
+    }
+    Seen before = seen.get(key);
+    if (before == null) {
+      seen.put(key, new Seen(read, now(), 0));
+      return ClaimState.UNKNOWN;
+    }
+    if (!before.read().equals(read)) {
+      seen.put(key, new Seen(read, now(), 0));
+      return ClaimState.LIVING;
+    }
+    long silent =
+        before.silent() + Math.clamp(asked - before.at(), 0L, (long) intervalMillis(read));
+    seen.put(key, new Seen(read, now(), silent));
+    return silent > silenceTimeoutMillis(read) ? ClaimState.SILENT : ClaimState.UNKNOWN;
+  }
+
+  /**
+   * Returns whether the block belongs to an owner that must not use the array together with this
+   * node.
+   */
+  boolean isForeign(OwnershipClaimReadResult read) {
+    return switch (read) {
+      case OwnershipClaimReadResult.Valid(OwnershipClaimBlock block) ->
+          block.array().equals(array) && !block.owner().ensemble().equals(own.ensemble());
+      case OwnershipClaimReadResult.Unsupported _ -> true;
+      case OwnershipClaimReadResult.Absent _, OwnershipClaimReadResult.Corrupt _ -> false;
+    };
+  }
+
+  /**
+   * Returns whether the block is held by an owner that may use the array together with this node.
+   */
+  boolean isHeldByOwn(OwnershipClaimReadResult read) {
+    return read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+        && block.isHeld()
+        && block.array().equals(array)
+        && block.owner().ensemble().equals(own.ensemble());
+  }
+
+  private static boolean isHeld(OwnershipClaimReadResult read) {
+    return !(read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block))
+        || block.isHeld();
+  }
+
+  /** Returns how long a live owner may go without renewing its claim, in milliseconds. */
+  static long silenceTimeoutMillis(OwnershipClaimReadResult read) {
+    return 3L * intervalMillis(read) + MARGIN_MILLIS;
+  }
+
+  /** Returns the interval at which the owner renews its claim, as far as it is known. */
+  static int intervalMillis(OwnershipClaimReadResult read) {
+    return block(read).map(OwnershipClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
+  }
+
+  /**
+   * Sleeps until the next poll is due.
+   *
+   * @param whether the condition that is being checked, which the exception message names if the
+   *     thread is interrupted
+   */
+  static void sleepUntilNextPoll(Env env, String whether) throws InterruptedIOException {
+    try {
+      env.sleep(POLL_INTERVAL);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while checking whether " + whether);
+    }
+  }
+
+  /** Returns the block if it can be decoded. */
+  static Optional<OwnershipClaimBlock> block(OwnershipClaimReadResult read) {
+    return read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+        ? Optional.of(block)
+        : Optional.empty();
+  }
+
+  /** Returns a human-readable description of the owner. */
+  static String describeOwner(OwnershipClaimReadResult read) {
+    return block(read)
+        .map(block -> block.owner().toString())
+        .orElse("a node with a later release of this program");
+  }
+}

@@ -1,0 +1,535 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
+import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.PendingMemberChange;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
+import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** The handler of the requests that other nodes send to a clustered array. */
+public final class PeerRequestHandler implements ArrayControl {
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
+  private final MaxMemberSectorSize unit;
+  private final RangeLock ranges;
+  private final SuspendedWriteRanges suspended;
+  private final SyncThreadGate syncGate;
+  private final ArrayHalt halt;
+  private final MemberWriteDispatcher writes;
+  private final SuperblockWriter superblocks;
+  private final DiskWatchdog watch;
+  private final DiskIdentityMonitor expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final BitmapSlotStorage storage;
+  private final WriteIntentBitmap bitmap;
+  private final PendingMemberChange proposed;
+  private final RemovedDiskIoTracker removed;
+  private final ArrayChecksums checksums;
+  private final ArrayLifecycle use;
+  private final RedoTakeover redo;
+
+  /** Whether another node has paused this node's I/O through {@link #hold}. */
+  private final AtomicBoolean held = new AtomicBoolean();
+
+  /**
+   * The members whose failure on this node has been reported to the node that paused this node's
+   * I/O.
+   */
+  private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
+
+  public PeerRequestHandler(
+      MaxMemberSectorSize unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      SuspendedWriteRanges suspended,
+      SyncThreadGate syncGate,
+      ArrayHalt halt,
+      MemberWriteDispatcher writes,
+      WriteIntentBitmap bitmap,
+      BitmapSlotStorage storage,
+      SuperblockWriter superblocks,
+      DiskWatchdog watch,
+      DiskIdentityMonitor expected,
+      PendingMemberChange proposed,
+      ClusterPort cluster,
+      Env env,
+      RemovedDiskIoTracker removed,
+      ArrayChecksums checksums,
+      RedoTakeover redo,
+      ArrayLifecycle use) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.syncGate = syncGate;
+    this.halt = halt;
+    this.writes = writes;
+    this.superblocks = superblocks;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.members = members;
+    this.gate = gate;
+    this.storage = storage;
+    this.bitmap = bitmap;
+    this.proposed = proposed;
+    this.removed = removed;
+    this.checksums = checksums;
+    this.redo = redo;
+    this.use = use;
+  }
+
+  @Override
+  public boolean reach(int number, UUID device) throws IOException {
+    Optional<MirrorLeg> leg = members.current().find(device);
+    if (leg.isEmpty()) {
+      // The saved rebuild checkpoint may be out of date.
+      proposed.incoming().forEach(member -> member.resumeOffset(0));
+      return proposed.has(number, device);
+    }
+    Member member = leg.get().member();
+    if (leg.get().isFaulty() && SuperblockWriter.isAnnouncement(member.superblock())) {
+      member.superblock(member.superblock().toBuilder().devNumber(number).build());
+    }
+    if (member.devNumber() != number) {
+      throw ArrayException.failed(
+          "%s is member %d on this node, not member %d"
+              .formatted(member, member.devNumber(), number));
+    }
+    member.device().reinstate();
+    if (leg.get().isFaulty()) {
+      member.device().acknowledgeLoss();
+    }
+    resumeFrom(member, read(member));
+    return true;
+  }
+
+  /**
+   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the
+   * disk's checkpoint if the rebuild cannot resume there. Some earlier releases omit that reset, so
+   * the checkpoint is used only if all nodes are known to perform it.
+   */
+  private void resumeFrom(Member member, Superblock own) {
+    member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
+  }
+
+  @Override
+  public void attach(int number, UUID device, BlockDevice disk) throws IOException {
+    removed.check(disk, device);
+    BlockDevice guarded = watch.guard(disk);
+    expected.add(guarded, device);
+    proposed.attach(number, device, guarded, members.current(), unit.bytes());
+    proposed.incoming().stream()
+        .filter(member -> member.uuid().equals(device))
+        .forEach(member -> resumeFrom(member, member.superblock()));
+  }
+
+  @Override
+  public Optional<String> diskWithOutstandingRequests() {
+    return removed.withRequestsInFlight(members.current()).map(Member::disk);
+  }
+
+  @Override
+  public boolean mayChange(UUID device) {
+    MemberSet set = members.current();
+    return set.find(device)
+        .map(leg -> leg.member().device().pendingWritesError().isPresent())
+        .orElseGet(() -> removed.withRequestsInFlight(set).isPresent());
+  }
+
+  @Override
+  public void prepareRemoval(int number) throws IOException {
+    Optional<MirrorLeg> leg = members.current().withNumber(number);
+    if (leg.filter(MirrorLeg::receives).isPresent()) {
+      throw ArrayException.failed(leg.get().member() + " is in use on this node");
+    }
+    proposed.leave(number);
+  }
+
+  @Override
+  public OptionalInt resize(BitmapGeometry next) throws IOException {
+    BitmapGeometry now = bitmap.geometry();
+    if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
+      throw ArrayException.failed(
+          "the bitmap on this node has chunks of %d bytes".formatted(now.chunkBytes()));
+    }
+    MemberSet set = members.current();
+    for (MirrorLeg leg : set.legs()) {
+      if (!leg.isFaulty() && leg.member().measureDataSectors() < next.syncSizeSectors()) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    if (next.syncSizeSectors() < set.sizeSectors()) {
+      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+    }
+    return OptionalInt.empty();
+  }
+
+  @Override
+  public void withdraw() {
+    proposed.withdrawn();
+  }
+
+  @CanIgnoreReturnValue
+  private static Superblock read(Member member) throws IOException {
+    Superblock own = CandidateDisk.read(member.device()).superblock();
+    if (!own.deviceUuid().equals(member.uuid())) {
+      throw ArrayException.failed(member + " is a different disk on this node");
+    }
+    return own;
+  }
+
+  @Override
+  public void probe(int number) throws IOException {
+    MemberSet set = members.current();
+    MirrorLeg leg =
+        set.withNumber(number)
+            .orElseThrow(
+                () -> ArrayException.failed("member %d is not attached here".formatted(number)));
+    if (!leg.receives()) {
+      throw ArrayException.failed(leg.member() + " has failed");
+    }
+    Member member = leg.member();
+    if (!member.device().isConnected()) {
+      throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
+    }
+    // If this node has halted, another node may have written to its bitmap slot in the meantime.
+    gate.checkOpen();
+    try {
+      member.exclusively(() -> {
+        read(member);
+        storage.writeFirstPage(member, bitmap);
+      });
+    } catch (DeviceException e) {
+      // A loss of unflushed writes does not indicate a broken path.
+      if (e.failure() != IoFailure.VOLATILE_LOSS) {
+        throw e;
+      }
+    }
+  }
+
+  @Override
+  public boolean isBack(int number) {
+    return members.isBack(number);
+  }
+
+  @Override
+  public Optional<LostSessionRecovery> sessions(int number) {
+    return device(number).flatMap(MemberDevice::sessions);
+  }
+
+  @Override
+  public boolean isUnresponsive(int number) {
+    return device(number).filter(MemberDevice::isSilent).isPresent();
+  }
+
+  private Optional<MemberDevice> device(int number) {
+    return members.current().receiving().stream()
+        .map(MirrorLeg::member)
+        .filter(member -> member.devNumber() == number)
+        .map(Member::device)
+        .findFirst();
+  }
+
+  @Override
+  public Set<Integer> receiving() {
+    Set<Integer> failed = members.confirmedNumbers();
+    return members.current().receiving().stream()
+        .map(leg -> leg.member().devNumber())
+        .filter(number -> !failed.contains(number))
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void quiesce() {
+    gate.hold();
+  }
+
+  @Override
+  public boolean canDoWithout(Set<Integer> numbers) {
+    return members.readable().stream().anyMatch(leg -> !numbers.contains(leg.member().devNumber()));
+  }
+
+  @Override
+  public Set<Integer> withAbandonedWrites() {
+    return members.current().receiving().stream()
+        .map(MirrorLeg::member)
+        .filter(member ->
+            member.device().isAbandoned() && member.device().pendingWritesError().isPresent())
+        .map(Member::devNumber)
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void flush() {
+    boolean _ =
+        members.current().inSync().stream()
+            .filter(leg -> leg.member().device().isResponsive())
+            .anyMatch(leg ->
+                ParallelMemberIo.attempt(leg, one -> one.member().device().flush()).isEmpty());
+  }
+
+  @Override
+  public Held hold(Set<Integer> failing, boolean again) {
+    if (!again) {
+      reportedFailures.clear();
+    }
+    members.condemnNumbers(failing);
+    if (held.compareAndSet(false, true)) {
+      gate.hold();
+    } else {
+      gate.awaitDrained();
+    }
+    Set<Integer> kept = new HashSet<>(reportedFailures);
+    kept.removeAll(failing);
+    for (MirrorLeg leg : members.current().legs()) {
+      if (kept.contains(leg.member().devNumber())) {
+        awaitOutstandingRequests(leg.member());
+      }
+    }
+    Set<Integer> further = new HashSet<>(members.confirmedNumbers());
+    further.removeAll(failing);
+    reportedFailures.addAll(further);
+    recordCauses(further);
+    return new Held(further, members.hasMissed());
+  }
+
+  /**
+   * Records why the given members failed. Another node is about to mark these members as faulty,
+   * but only this node knows the cause.
+   */
+  private void recordCauses(Set<Integer> numbers) {
+    MemberSet set = members.current();
+    for (MirrorLeg leg : set.receiving()) {
+      Member member = leg.member();
+      if (numbers.contains(member.devNumber())) {
+        members.failures().reportFailure(member, set.events(), set.events() + 1);
+        members.failures().flush();
+      }
+    }
+  }
+
+  /**
+   * Waits until no request is in flight on a member that this node had stopped using but that stays
+   * in the array.
+   */
+  private void awaitOutstandingRequests(Member member) {
+    try {
+      while (member.device().hasUnfinishedRequests() && !gate.isClosed()) {
+        env.sleep(POLL_INTERVAL);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt(); // The node is halting.
+    }
+  }
+
+  @Override
+  public void settle(long events) throws IOException {
+    MemberChangeOutcome settlement = readAll(OptionalLong.of(events));
+    if (settlement.events() < events) {
+      throw ArrayException.failed(
+          "another node wrote superblocks with event count %d, but this node reads event count %d: these are not the same disks"
+              .formatted(events, settlement.events()));
+    }
+    adoptSet(settlement, settlement.set());
+    cluster.recordPeerChange(members.current().inSyncMembers());
+  }
+
+  private MemberChangeOutcome readAll(OptionalLong decided) throws IOException {
+    return members
+        .commits()
+        .reading(() -> MemberChangeOutcome.read(members.current(), proposed, decided));
+  }
+
+  /**
+   * Adopts a new member set. Every node writes its slot to a member that starts receiving writes
+   * before any I/O goes to that member.
+   */
+  private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
+    MemberSet before = members.current();
+    settlement.applyToMembers();
+    checksums.applyPeerChange(settlement.keepsChecksums(), next);
+    if (next.sizeSectors() != before.sizeSectors()) {
+      resizeSlot(next);
+    }
+    for (MirrorLeg leg : next.newlyReceiving(before)) {
+      storage.introduce(leg.member(), bitmap, Optional.empty());
+    }
+    for (MirrorLeg leg : members.commits().adopt(next)) {
+      introduceAgain(leg);
+    }
+    settlement.losses(next).forEach(writes::lose);
+    before.legs().stream()
+        .map(MirrorLeg::member)
+        .filter(member -> next.find(member).isEmpty())
+        .forEach(member -> removed.releaseAsync(member, env.io()));
+  }
+
+  /**
+   * Writes this node's slot to a member again, because the member may lack bits that were set while
+   * it received no writes.
+   */
+  private void introduceAgain(MirrorLeg leg) throws IOException {
+    Optional<ParallelMemberIo.Failure> failure =
+        ParallelMemberIo.attempt(
+            leg,
+            one -> {
+              one.member().device().reinstate();
+              one.member()
+                  .exclusively(() -> storage.introduce(one.member(), bitmap, Optional.empty()));
+            });
+    if (failure.isPresent() && !members.condemn(failure.get())) {
+      throw failure.get().cause();
+    }
+  }
+
+  /**
+   * Resizes this node's slot on all members. A member on which the resize fails is marked faulty.
+   * The slot on that member still records the old size, but is otherwise correct.
+   */
+  private void resizeSlot(MemberSet next) throws IOException {
+    var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
+    storage.geometry(geometry);
+    bitmap.follow(geometry);
+    for (MirrorLeg leg : next.receiving()) {
+      ParallelMemberIo.attempt(
+              leg,
+              one -> {
+                // This updates the size that the member's device reports.
+                long _ = one.member().measureDataSectors();
+                storage.introduce(one.member(), bitmap, Optional.empty());
+              })
+          .ifPresent(members::condemn);
+    }
+  }
+
+  @Override
+  public void resume() {
+    if (held.compareAndSet(true, false)) {
+      reportedFailures.clear();
+      members.resume();
+    }
+    members.settleLeftOver();
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException {
+    MemberChangeOutcome settlement = readAll(OptionalLong.empty());
+    MemberSet next = settlement.undecided();
+    if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
+      return Optional.empty();
+    }
+    superblocks.resyncOffset(settlement.resyncOffset());
+    adoptSet(settlement, next);
+    members.condemnNumbers(failing);
+    return Optional.of(members.commits().rewrite());
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> conclude() throws IOException {
+    return members.commits().conclude();
+  }
+
+  @Override
+  public void suspend(int slot, List<SectorRange> windows) {
+    suspended.suspend(slot, windows);
+    if (windows.isEmpty()) {
+      syncGate.wake();
+      members.settleLeftOver(); // The node that refused a spare may be gone.
+    }
+  }
+
+  @Override
+  public void adopt(int slot) throws IOException {
+    try {
+      checksums.adopt(slot);
+      storage.load(slot, bitmap);
+      storage.keepEventsCleared(bitmap);
+      bitmap.rewriteAll();
+      storage.clear(slot, bitmap.header());
+      use.adopted(slot);
+    } finally {
+      // Wake the sync thread even after a failure, when another node has to finish the takeover.
+      syncGate.wake();
+    }
+  }
+
+  @Override
+  public void finishWrite(int slot, Set<Integer> gone) throws IOException {
+    redo.finish(slot, gone);
+  }
+
+  @Override
+  public void expect() {
+    use.expecting();
+  }
+
+  @Override
+  public void rewrite(int writer) throws IOException {
+    bitmap.rewriteAll();
+    if (writer != storage.slot()) {
+      return;
+    }
+    superblocks.rewrite(members.current()).forEach(members::condemn);
+  }
+
+  @Override
+  public void halt(String reason) {
+    halt.run(reason);
+  }
+
+  @Override
+  public ChecksumControl checksums() {
+    return checksums;
+  }
+}

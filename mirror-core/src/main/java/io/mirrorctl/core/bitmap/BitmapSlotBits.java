@@ -1,0 +1,216 @@
+package io.mirrorctl.core.bitmap;
+
+import static java.nio.ByteOrder.LITTLE_ENDIAN;
+
+import io.mirrorctl.core.format.BitmapGeometry;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.BitSet;
+
+/**
+ * Two copies of a slot's bits: the desired bits, and the bits that every member is known to have on
+ * stable storage.
+ *
+ * <p>A bit is <em>stable</em> if it is set in two images of its page: the most recently encoded
+ * image and the most recent durable image. A stable bit is still set after a crash, even if the
+ * crash interrupts a page write. A bit stops being stable when its page is encoded with the bit
+ * clear, and becomes stable when a page image with the bit set is durable.
+ *
+ * <p>Threading: guarded by the bitmap's lock, except that any thread may call {@link #areStable}.
+ * At most one image of a page is in flight at a time.
+ */
+final class BitmapSlotBits {
+  private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
+  private static final int HEADER_WORDS = BitmapGeometry.HEADER_BYTES / Long.BYTES;
+  private static final VarHandle WORD = MethodHandles.arrayElementVarHandle(long[].class);
+
+  private long chunks;
+  private long[] bits;
+  private volatile long[] stable;
+  private long set;
+
+  BitmapSlotBits(long chunks) {
+    this.chunks = chunks;
+    bits = new long[words(chunks)];
+    stable = new long[bits.length];
+  }
+
+  private static int words(long chunks) {
+    return Math.toIntExact(Math.ceilDiv(chunks, Long.SIZE));
+  }
+
+  /** Returns the page that holds the given chunk's bit. */
+  static int pageOf(long chunk) {
+    return Math.toIntExact((chunk / Long.SIZE + HEADER_WORDS) / PAGE_WORDS);
+  }
+
+  int pages() {
+    return pageOf(chunks - 1) + 1;
+  }
+
+  long chunks() {
+    return chunks;
+  }
+
+  /** Returns the number of bits that are set. */
+  long count() {
+    return set;
+  }
+
+  private static int wordOf(long chunk) {
+    return (int) (chunk / Long.SIZE);
+  }
+
+  /** Returns whether the given word holds the bit of any chunk. */
+  boolean hasWord(int word) {
+    return word < bits.length;
+  }
+
+  boolean get(long chunk) {
+    return (bits[wordOf(chunk)] & (1L << chunk)) != 0;
+  }
+
+  void set(long chunk) {
+    merge(wordOf(chunk), 1L << chunk);
+  }
+
+  void clear(long chunk) {
+    if (get(chunk)) {
+      bits[wordOf(chunk)] &= ~(1L << chunk);
+      set--;
+    }
+  }
+
+  /**
+   * Sets the given bits in a 64-bit word, ignoring bits past the last chunk. Returns the bits that
+   * were not ignored.
+   */
+  long merge(int word, long ones) {
+    long valid = ones & validBits(word);
+    set += Long.bitCount(valid & ~bits[word]);
+    bits[word] |= valid;
+    return valid;
+  }
+
+  /**
+   * Returns the first chunk at or after the given chunk whose bit is set, or the number of chunks
+   * if there is none.
+   */
+  long nextSet(long chunk) {
+    return nextWith(chunk, 0);
+  }
+
+  /**
+   * Returns the first chunk at or after the given chunk whose bit is clear, or the number of chunks
+   * if there is none.
+   */
+  long nextClear(long chunk) {
+    return nextWith(chunk, -1);
+  }
+
+  private long nextWith(long chunk, long flip) {
+    if (chunk >= chunks) {
+      return chunks;
+    }
+    int word = wordOf(chunk);
+    long found = (bits[word] ^ flip) & (-1L << chunk);
+    while (found == 0) {
+      if (++word == bits.length) {
+        return chunks;
+      }
+      found = bits[word] ^ flip;
+    }
+    return Math.min(chunks, (long) word * Long.SIZE + Long.numberOfTrailingZeros(found));
+  }
+
+  private long validBits(int word) {
+    long rest = chunks - (long) word * Long.SIZE;
+    return rest >= Long.SIZE ? -1 : (1L << rest) - 1;
+  }
+
+  /** Returns whether all bits of an inclusive range of chunks are stable. */
+  boolean areStable(long first, long last) {
+    long[] words = stable;
+    for (long chunk = first; chunk <= last; chunk++) {
+      if (((long) WORD.getAcquire(words, wordOf(chunk)) & (1L << chunk)) == 0) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns whether all set bits in the given word are stable. */
+  boolean isStableWord(int word) {
+    return (bits[word] & ~stable[word]) == 0;
+  }
+
+  private static int firstWord(int page) {
+    return Math.max(0, page * PAGE_WORDS - HEADER_WORDS);
+  }
+
+  private int endWord(int page) {
+    return Math.min(bits.length, (page + 1) * PAGE_WORDS - HEADER_WORDS);
+  }
+
+  private static int offsetOf(int word, int page) {
+    return (word + HEADER_WORDS - page * PAGE_WORDS) * Long.BYTES;
+  }
+
+  /**
+   * Encodes the bits of a page at their position in the buffer, and fills the rest of the page with
+   * zeroes.
+   */
+  void encode(int page, ByteBuffer into) {
+    into.order(LITTLE_ENDIAN);
+    long[] known = stable;
+    int word = firstWord(page);
+    int at = offsetOf(word, page);
+    for (; word < endWord(page); word++, at += Long.BYTES) {
+      into.putLong(at, bits[word]);
+      makeStable(known, word, known[word] & bits[word]);
+    }
+    for (; at < BitmapPage.BYTES; at += Long.BYTES) {
+      into.putLong(at, 0);
+    }
+  }
+
+  /**
+   * Like {@link #encode}, but also includes every bit that counts as stable, and changes no state.
+   */
+  void copy(int page, ByteBuffer into) {
+    into.order(LITTLE_ENDIAN);
+    int word = firstWord(page);
+    for (int at = offsetOf(word, page); word < endWord(page); word++, at += Long.BYTES) {
+      into.putLong(at, bits[word] | stable[word]);
+    }
+  }
+
+  /** Records that an image produced by {@link #encode} is durable on all members. */
+  void pageWritten(int page, ByteBuffer image) {
+    image.order(LITTLE_ENDIAN);
+    long[] known = stable;
+    for (int word = firstWord(page); word < endWord(page); word++) {
+      makeStable(known, word, image.getLong(offsetOf(word, page)) & validBits(word));
+    }
+  }
+
+  private static void makeStable(long[] known, int word, long value) {
+    if (known[word] != value) {
+      WORD.setRelease(known, word, value);
+    }
+  }
+
+  /** Adds chunks with clear bits, or drops the chunks beyond the new end. */
+  void resize(long newChunks) {
+    chunks = newChunks;
+    bits = Arrays.copyOf(bits, words(newChunks));
+    long[] newStable = Arrays.copyOf(stable, bits.length);
+    int last = bits.length - 1;
+    bits[last] &= validBits(last);
+    newStable[last] &= validBits(last);
+    stable = newStable;
+    set = BitSet.valueOf(bits).cardinality();
+  }
+}

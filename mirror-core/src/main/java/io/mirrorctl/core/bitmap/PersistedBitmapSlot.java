@@ -1,0 +1,373 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.WriteTraceCounter;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.OptionalLong;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.UnaryOperator;
+
+/**
+ * The on-disk state of a bitmap slot: its header and bits, and which of them are durable on the
+ * members.
+ *
+ * <p>Threading: the caller must hold the bitmap's lock, unless a method says otherwise.
+ */
+final class PersistedBitmapSlot implements GroupCommit.Source {
+  private final GroupCommit commit;
+  private final BitmapSlotBits bits;
+
+  /** The pages in which bits were cleared since the page was last written. */
+  private final BitSet cleared = new BitSet();
+
+  /**
+   * The number of times that the slot was copied to a new member. {@link #encodedAfter} records
+   * this count for each page when the page is encoded.
+   */
+  private int copies;
+
+  private final Map<Integer, Integer> encodedAfter = new HashMap<>();
+
+  /** The newest trace, which is either on the members already or being written to them. */
+  private WriteTraceCounter trace = WriteTraceCounter.NONE;
+
+  /** The newest trace that all members have. */
+  private WriteTraceCounter durableTrace = WriteTraceCounter.NONE;
+
+  /**
+   * The newest trace that all members have, or {@link WriteTraceCounter#NONE} if this slot has not
+   * written a trace yet. Any thread may read this field.
+   */
+  private volatile WriteTraceCounter ownTrace = WriteTraceCounter.NONE;
+
+  /** The minimum sequence number of the next trace, or 0 if the bitmap writes no traces. */
+  private long minTraceNumber;
+
+  /**
+   * Whether the slot has been idle for a while. In that case, even an old snapshot of a member may
+   * contain the newest trace.
+   */
+  private volatile boolean idle;
+
+  private volatile BitmapHeader header;
+
+  private BitmapHeader encodedHeader;
+
+  /** The header that is durable on all members, or null until the header has been written once. */
+  private BitmapHeader durableHeader;
+
+  PersistedBitmapSlot(
+      ReentrantLock lock, long chunks, BitmapHeader header, BitmapStorage storage, Env env) {
+    this.header = header;
+    this.bits = new BitmapSlotBits(chunks);
+    this.commit = new GroupCommit(lock, bits.pages(), storage, env, this);
+  }
+
+  /** Returns the newest header, whether or not it is durable. Any thread may call this method. */
+  BitmapHeader header() {
+    return header;
+  }
+
+  BitmapSlotBits bits() {
+    return bits;
+  }
+
+  /**
+   * Starts writing traces, continuing from the trace that was found on the members.
+   *
+   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
+   *     number
+   */
+  void continueTracesFrom(WriteTraceCounter found, long atLeast) {
+    trace = found;
+    durableTrace = found;
+    minTraceNumber = atLeast;
+    idle = isTraced();
+  }
+
+  /** Returns whether the slot's last page holds a trace. */
+  boolean isTraced() {
+    return minTraceNumber > 0 && WriteTraceCounter.hasRoom(bits.chunks());
+  }
+
+  /**
+   * Returns the newest trace that is durable on all members, or {@link WriteTraceCounter#NONE} if
+   * this slot has not written a trace yet. Any thread may call this method.
+   */
+  WriteTraceCounter ownTrace() {
+    return ownTrace;
+  }
+
+  /** Returns the newest trace, whether or not it is durable. */
+  WriteTraceCounter trace() {
+    return trace;
+  }
+
+  /**
+   * Marks the slot as idle because no data has been written since the last trace. The next data
+   * write must wait until a new trace is durable.
+   */
+  void markIdle() {
+    idle = isTraced();
+  }
+
+  /**
+   * Returns whether data may be written only after {@link #markActive} has been called. Any thread
+   * may call this method.
+   */
+  boolean isIdle() {
+    return idle;
+  }
+
+  void markActive() throws IOException {
+    if (idle) {
+      writeTraces();
+      idle = false;
+    }
+  }
+
+  /**
+   * Writes two consecutive new traces to all members, and returns when they are durable. A member
+   * loses at most one trace in a crash, so a member that has neither of the two traces is out of
+   * date.
+   */
+  void writeTraces() throws IOException {
+    if (isTraced()) {
+      advance();
+      advance();
+    }
+  }
+
+  /** Writes a new trace to all members, and returns when it is durable. */
+  void advance() throws IOException {
+    commit.write(tracePage());
+  }
+
+  /**
+   * Stores the number of the current durable trace in the next trace. The number shows that any
+   * member with the current durable trace has the data of all chunks whose bits are cleared.
+   */
+  void clearsBehindTrace() {
+    trace = new WriteTraceCounter(trace.number(), trace.before(), durableTrace.number());
+  }
+
+  private BitSet tracePage() {
+    BitSet last = new BitSet();
+    last.set(bits.pages() - 1);
+    return last;
+  }
+
+  /**
+   * Sets a chunk's bit, and schedules the bit's page for writing unless the bit is already
+   * {@linkplain BitmapSlotBits stable} on disk.
+   */
+  void set(long chunk) {
+    bits.set(chunk);
+    if (!bits.areStable(chunk, chunk)) {
+      commit.schedule(BitmapSlotBits.pageOf(chunk));
+    }
+  }
+
+  /**
+   * Merges a word of 64 bits into the slot. Returns the merged bits, excluding any that lie past
+   * the last chunk.
+   */
+  long merge(int word, long ones) {
+    long merged = bits.merge(word, ones);
+    if (!bits.isStableWord(word)) {
+      commit.schedule(BitmapSlotBits.pageOf((long) word * Long.SIZE));
+    }
+    return merged;
+  }
+
+  /**
+   * Clears a chunk's bit in memory. The change reaches the members with {@link #writeCleared}, or
+   * with any earlier write of the same page.
+   */
+  void clear(long chunk) {
+    bits.clear(chunk);
+    cleared.set(BitmapSlotBits.pageOf(chunk));
+  }
+
+  /**
+   * Waits until the bits of an inclusive range of chunks are durable. The bits must already be set.
+   */
+  void awaitDurable(long first, long last) throws IOException {
+    commit.await(() -> bits.areStable(first, last));
+  }
+
+  /**
+   * Like {@link #awaitDurable}, but notifies the write instead of blocking a thread; see {@link
+   * GroupCommit#whenDurable}.
+   */
+  void whenDurable(long first, long last, BitmapWaiter write) {
+    commit.whenDurable(() -> bits.areStable(first, last), write);
+  }
+
+  /** Requests a write of the bits that were set; see {@link GroupCommit#requestWrite}. */
+  boolean requestWrite() {
+    return commit.requestWrite();
+  }
+
+  /** Starts the requested write, if a thread is available. The caller must not hold the lock. */
+  void startWriter() {
+    try {
+      commit.startWriter();
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      // The writes that need these bits have been notified, and nothing waits for the other bits.
+    }
+  }
+
+  /** Waits until no page write is in flight. */
+  void awaitEnd() throws InterruptedIOException {
+    commit.awaitEnd();
+  }
+
+  /**
+   * Writes the pages in which bits were cleared, and any pages that an earlier failure left
+   * unwritten.
+   */
+  void writeCleared() throws IOException {
+    BitSet pages = commit.wanted();
+    pages.or(cleared);
+    commit.write(pages);
+  }
+
+  void writeAll() throws IOException {
+    BitSet all = new BitSet();
+    all.set(0, bits.pages());
+    commit.write(all);
+  }
+
+  /** Changes the header, and returns when page 0 and a new trace are durable. */
+  void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
+    header = change.apply(header);
+    BitSet pages = isTraced() ? tracePage() : new BitSet();
+    pages.set(0);
+    commit.write(pages);
+  }
+
+  /**
+   * Sets the array size in the header. The new size reaches the members when the header is next
+   * written.
+   */
+  void setSyncSize(long sectors) {
+    header = header.toBuilder().syncSize(sectors).build();
+  }
+
+  /**
+   * Returns whether the header and trace on all members allow bits to be cleared at the given event
+   * count.
+   */
+  boolean isClearedAtLeast(long events) {
+    return durableHeader != null
+        && durableHeader.eventsCleared() >= events
+        && durableTrace.cleared() == trace.cleared();
+  }
+
+  /** Returns the number of pages written so far. */
+  long written() {
+    return commit.written();
+  }
+
+  /** Returns the number of writers that are waiting for pages. */
+  int waiting() {
+    return commit.waiting();
+  }
+
+  /**
+   * Returns for how many milliseconds the current page write has been in flight, or empty if there
+   * is none.
+   */
+  OptionalLong pageWriteMillis() {
+    return commit.inFlightMillis();
+  }
+
+  void resize(long chunks) {
+    ownTrace = WriteTraceCounter.NONE; // The trace moves to a different last page.
+    bits.resize(chunks);
+    if (minTraceNumber > 0 && !isTraced()) {
+      continueTracesFrom(WriteTraceCounter.NONE, Math.max(minTraceNumber, trace.number() + 1));
+    }
+    commit.resize(bits.pages());
+    cleared.clear(bits.pages(), Math.max(bits.pages(), cleared.length()));
+  }
+
+  /**
+   * Copies all pages for a new member. Page writes that are already in flight do not reach the new
+   * member, so their pages do not count as durable until they are written again.
+   */
+  void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
+    copies++;
+    ByteBuffer image = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
+    try {
+      for (int page = 0; page < bits.pages(); page++) {
+        copyPage(page, image);
+        sink.page(page, image);
+      }
+    } finally {
+      AlignedBuffers.shared().release(image);
+    }
+  }
+
+  /** Encodes a page as it would be written now, from position 0 to the buffer's limit. */
+  void copyPage(int page, ByteBuffer image) {
+    image.clear().put(new byte[BitmapPage.BYTES]).clear();
+    if (page == 0) {
+      BitmapHeaderCodec.encodeInto(image, header);
+    }
+    bits.copy(page, image);
+    if (hasTrace(page) && trace.isKnown()) {
+      trace.encodeInto(image);
+    }
+    image.clear().limit(BitmapPage.BYTES);
+  }
+
+  @Override
+  public void encode(int page, ByteBuffer into) {
+    if (page == 0) {
+      encodedHeader = header;
+      BitmapHeaderCodec.encodeInto(into, header);
+    }
+    bits.encode(page, into);
+    cleared.clear(page);
+    encodedAfter.put(page, copies);
+    if (hasTrace(page)) {
+      long number = Math.max(trace.number() + 1, minTraceNumber);
+      trace = new WriteTraceCounter(number, durableTrace.number(), trace.cleared());
+      trace.encodeInto(into);
+    }
+  }
+
+  private boolean hasTrace(int page) {
+    return page == bits.pages() - 1 && isTraced();
+  }
+
+  @Override
+  public void pageWritten(int page, ByteBuffer image) {
+    if (hasTrace(page)) {
+      durableTrace = WriteTraceCounter.ofPage(image);
+      ownTrace = durableTrace;
+    }
+    if (!encodedAfter.get(page).equals(copies)) {
+      commit.schedule(page);
+      // No thread has to be started, because the thread that wrote this batch also writes the next
+      // batch.
+      boolean _ = commit.requestWrite();
+      return;
+    }
+    if (page == 0) {
+      durableHeader = encodedHeader;
+    }
+    bits.pageWritten(page, image);
+  }
+}

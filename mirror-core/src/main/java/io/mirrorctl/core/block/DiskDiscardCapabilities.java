@@ -1,0 +1,97 @@
+package io.mirrorctl.core.block;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.stream.Stream;
+
+/**
+ * The zeroing and discard capabilities of a block device, as Linux reports them in {@code /sys}.
+ *
+ * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
+ * only if each member can make a range read as zeroes without actually writing the zeroes ({@link
+ * DeviceFeature#DISCARD_ZEROES}). A device meets this condition if {@link #givesBack} is true. SATA
+ * SSDs and thin volumes may skip parts of a trimmed range, so {@link BlockDeviceAllocation} uses
+ * {@link DiscardBasedAllocation} for such devices if they promise zeroes. {@code mirrorctl help
+ * trim} lists the conditions for users.
+ *
+ * @param zeroes whether the device has a command to write zeroes
+ * @param givesBack whether the zeroing command deallocates storage instead of writing all the
+ *     zeroes
+ * @param discards whether the device has a command to deallocate storage, regardless of what the
+ *     range reads as afterwards
+ * @param scsi whether the device is a SCSI or SATA disk, or a partition of such a disk
+ */
+record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discards, boolean scsi) {
+  private static final String SCSI = "device/scsi_disk";
+
+  static DiskDiscardCapabilities of(FileStatus device) {
+    return of(Path.of("/sys/dev/block", device.deviceMajor() + ":" + device.deviceMinor()));
+  }
+
+  /**
+   * Reads the capabilities from sysfs.
+   *
+   * @param entry the device's sysfs entry; if it does not exist, as in some containers, no
+   *     capability is reported
+   */
+  static DiskDiscardCapabilities of(Path entry) {
+    try {
+      Path real = entry.toRealPath();
+      // A partition uses the queue of its disk.
+      Path disk = Files.isDirectory(real.resolve("queue")) ? real : real.getParent();
+      boolean zeroes = limit(disk, "write_zeroes_max_bytes") > 0;
+      boolean discards = limit(disk, "discard_max_bytes") > 0;
+      return new DiskDiscardCapabilities(
+          zeroes,
+          zeroes && discards && unmapsByZeroes(disk),
+          discards,
+          !entries(disk.resolve(SCSI)).isEmpty());
+    } catch (IOException e) {
+      return new DiskDiscardCapabilities(false, false, false, false);
+    }
+  }
+
+  /**
+   * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
+   * one command that writes all the zeroes and another that unmaps. The kernel reports which
+   * command it uses for zeroing; for NVMe it does so since Linux 6.17.
+   */
+  private static boolean unmapsByZeroes(Path disk) throws IOException {
+    ImmutableList<Path> below = entries(disk.resolve("slaves"));
+    if (!below.isEmpty()) {
+      for (Path one : below) {
+        if (!of(one).givesBack()) {
+          return false;
+        }
+      }
+      return true;
+    }
+    ImmutableList<Path> scsi = entries(disk.resolve(SCSI));
+    if (!scsi.isEmpty()) {
+      return Files.readString(scsi.getFirst().resolve("zeroing_mode")).strip().endsWith("_unmap");
+    }
+    return !disk.getFileName().toString().startsWith("nvme")
+        || limit(disk, "write_zeroes_unmap_max_hw_bytes") > 0;
+  }
+
+  private static ImmutableList<Path> entries(Path directory) throws IOException {
+    if (!Files.isDirectory(directory)) {
+      return ImmutableList.of();
+    }
+    try (Stream<Path> entries = Files.list(directory)) {
+      return entries.sorted().collect(toImmutableList());
+    }
+  }
+
+  private static long limit(Path disk, String name) {
+    try {
+      return Long.parseUnsignedLong(Files.readString(disk.resolve("queue").resolve(name)).strip());
+    } catch (IOException | NumberFormatException e) {
+      return 0; // Older kernels lack this file.
+    }
+  }
+}

@@ -1,0 +1,118 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.base.Splitter;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * A search for the processes that hold a mirrorctl lock (a claim) or a QEMU lock on a file.
+ *
+ * <p>The kernel does not report which process holds such a lock. The search must therefore inspect
+ * the open files of processes, and a host may have a hundred thousand open files. To save time, the
+ * search first checks whether such a lock exists at all, and then inspects the programs that are
+ * known to take such locks. The remaining processes are inspected only if no known program holds
+ * the lock.
+ */
+final class FileLockHolderFinder {
+  static final String OWN = "this process itself";
+
+  private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
+
+  private final Path proc;
+  private final String inode;
+
+  private FileLockHolderFinder(Path proc, long inode) {
+    this.proc = proc;
+    this.inode = ":" + inode;
+  }
+
+  /**
+   * Returns human-readable descriptions of the holders.
+   *
+   * @param proc the mount point of the proc file system
+   */
+  static List<String> find(Path proc, long inode) {
+    var holders = new FileLockHolderFinder(proc, inode);
+    return holders.isLocked() ? holders.find() : List.of();
+  }
+
+  /**
+   * Returns whether the kernel's list of locks contains a matching lock, or the list is
+   * unavailable.
+   */
+  private boolean isLocked() {
+    String locks = DeviceUserFinder.text(proc.resolve("locks"));
+    return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
+  }
+
+  private List<String> find() {
+    List<String> usual = new ArrayList<>();
+    List<String> others = new ArrayList<>();
+    for (String pid : DeviceUserFinder.names(proc)) {
+      if (Character.isDigit(pid.charAt(0))) {
+        (takesSuchLocks(program(pid)) ? usual : others).add(pid);
+      }
+    }
+    List<String> found = among(usual);
+    return found.isEmpty() ? among(others) : found;
+  }
+
+  private static boolean takesSuchLocks(String program) {
+    return program.equals("java") || program.startsWith("qemu") || program.equals("kvm");
+  }
+
+  private List<String> among(List<String> pids) {
+    return pids.stream().filter(this::holdsLock).map(this::describe).toList();
+  }
+
+  private String describe(String pid) {
+    return pid.equals(Long.toString(ProcessHandle.current().pid()))
+        ? OWN
+        : "process %s (%s)".formatted(pid, program(pid));
+  }
+
+  private String program(String pid) {
+    return DeviceUserFinder.text(proc.resolve(pid).resolve("comm")).strip();
+  }
+
+  private boolean holdsLock(String pid) {
+    Path process = proc.resolve(pid);
+    for (String file : DeviceUserFinder.names(process.resolve("fd"))) {
+      if (isPath(process.resolve("fd").resolve(file))
+          && DeviceUserFinder.text(process.resolve("fdinfo").resolve(file))
+              .lines()
+              .anyMatch(line -> line.startsWith("lock:") && isClaim(line.substring(5)))) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Returns whether an open file has a path, unlike a socket or pipe. */
+  private static boolean isPath(Path open) {
+    try {
+      return Files.readSymbolicLink(open).isAbsolute();
+    } catch (IOException e) {
+      return false; // The file has just been closed.
+    }
+  }
+
+  /**
+   * Returns whether a line such as {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234
+   * 4611686018427387904 EOF} describes a claim or QEMU lock on the file.
+   */
+  private boolean isClaim(String line) {
+    if (!line.contains(inode)) {
+      return false;
+    }
+    List<String> fields = FIELDS.splitToList(line.replace('\t', ' '));
+    if (fields.size() < 8 || !fields.get(1).equals("OFDLCK") || !fields.get(5).endsWith(inode)) {
+      return false;
+    }
+    long first = Long.parseLong(fields.get(6));
+    return FileLocks.owns(first) || (first >= 100 && first < 300);
+  }
+}

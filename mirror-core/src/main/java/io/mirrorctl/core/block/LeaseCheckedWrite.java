@@ -1,0 +1,94 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * A write to a member by a cluster node, which may consist of several steps, such as system calls
+ * or messages to a server. A node can stall between two steps while its lease expires, and its next
+ * step would then overwrite data that other nodes have written since. A device therefore checks the
+ * lease before each step that modifies data.
+ *
+ * <p>Threading: the thread that runs the write obtains this object from {@link #current}. Any
+ * thread may perform a step.
+ */
+public final class LeaseCheckedWrite {
+  /**
+   * The maximum number of bytes that one step modifies. The limit applies to steps that take as
+   * long as writing their whole range.
+   */
+  static final int STEP = 1 << 20;
+
+  private static final ScopedValue<LeaseCheckedWrite> CURRENT = ScopedValue.newInstance();
+
+  private final IoLease lease;
+  private volatile boolean begun;
+  private volatile boolean refused;
+
+  /** The steps of a write. */
+  @FunctionalInterface
+  interface Steps {
+    void run() throws IOException;
+  }
+
+  LeaseCheckedWrite(IoLease lease) {
+    this.lease = lease;
+  }
+
+  /**
+   * Runs the steps of the write.
+   *
+   * @return false if a step was not performed because the lease was invalid
+   */
+  boolean run(Steps steps) throws IOException {
+    try {
+      ScopedValue.where(CURRENT, this)
+          .call(() -> {
+            steps.run();
+            return null;
+          });
+      return true;
+    } catch (IOException e) {
+      if (refused) {
+        return false;
+      }
+      throw e;
+    }
+  }
+
+  /**
+   * Returns whether the write may have modified data. If the device never checked the lease, the
+   * write is assumed to have modified data.
+   */
+  boolean mayHaveBegun() {
+    return begun || !refused;
+  }
+
+  /**
+   * Returns the write that the calling thread is running, or empty if the thread is not bound by a
+   * lease.
+   */
+  public static Optional<LeaseCheckedWrite> current() {
+    return CURRENT.isBound() ? Optional.of(CURRENT.get()) : Optional.empty();
+  }
+
+  /**
+   * Returns whether the next step may be performed now. If the result is false, the caller must
+   * fail the write. This method does not block.
+   */
+  public boolean mayContinue() {
+    if (lease.isValid()) {
+      begun = true;
+      return true;
+    }
+    refused = true;
+    return false;
+  }
+
+  /** Throws an exception if the calling thread is running a write whose lease is not valid. */
+  static void check() throws DeviceException {
+    if (CURRENT.isBound() && !CURRENT.get().mayContinue()) {
+      throw new DeviceException(IoFailure.CLOSED, "the node's lease is not valid");
+    }
+  }
+}

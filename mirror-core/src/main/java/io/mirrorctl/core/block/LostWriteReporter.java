@@ -1,0 +1,76 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.collect.Sets;
+import java.io.IOException;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * A tracker that reports lost writes to one user of a device. Each event that {@link
+ * BlockDevice#losses} counts is reported to that user exactly once. Every user needs its own
+ * report, because the lost writes may belong to any of the device's users.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class LostWriteReporter {
+  /**
+   * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated kind for
+   * this.
+   */
+  private static final Set<IoFailure> LOSSES =
+      Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
+
+  private final BlockDevice device;
+  private final AtomicLong reportedLosses;
+
+  /** Creates a tracker for a user that has not written anything yet. */
+  public LostWriteReporter(BlockDevice device) {
+    this(device, device.losses());
+  }
+
+  /**
+   * Creates a tracker.
+   *
+   * @param heard the number of earlier write-loss events, which need not be reported to the user
+   */
+  public LostWriteReporter(BlockDevice device, long heard) {
+    this.device = device;
+    this.reportedLosses = new AtomicLong(heard);
+  }
+
+  /**
+   * Returns the number of write-loss events that have been reported to the user or need not be
+   * reported.
+   */
+  public long reportedLosses() {
+    return reportedLosses.get();
+  }
+
+  /**
+   * Makes the user's earlier writes durable.
+   *
+   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of those writes may have been lost. Every
+   * flush that started before the lost writes were first reported also fails with that kind.
+   */
+  public void flush() throws IOException {
+    long before = reportedLosses.get();
+    try {
+      device.flush();
+    } catch (DeviceException e) {
+      if (LOSSES.contains(e.failure()) && isAnyNew(before)) {
+        throw new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
+      }
+      throw e; // The caller may retry the flush, and the next flush reports any lost writes.
+    }
+    if (isAnyNew(before)) {
+      throw new DeviceException(
+          IoFailure.VOLATILE_LOSS, device.name() + ": earlier writes may be lost");
+    }
+  }
+
+  private boolean isAnyNew(long before) {
+    long now = device.losses();
+    reportedLosses.accumulateAndGet(now, Math::max);
+    return now > before;
+  }
+}

@@ -1,0 +1,325 @@
+package io.mirrorctl.core.block;
+
+import static io.mirrorctl.core.block.SectorRange.SECTOR_BYTES;
+
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.foreign.Arena;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Optional;
+
+/**
+ * An opened and claimed regular file or block device, with its detected properties.
+ *
+ * @param sizeBytes the size, rounded down to a multiple of {@code minimum} bytes
+ * @param memoryAlign the required alignment of a buffer's address
+ * @param direct whether I/O bypasses the page cache
+ * @param durableWrites whether a write with RWF_DSYNC can be trusted to be durable
+ * @param local whether only this host's kernel serves the file; see {@link FileSystem#isLocal}
+ */
+record OpenDeviceFile(
+    int descriptor,
+    FileStatus status,
+    long sizeBytes,
+    int minimum,
+    int preferred,
+    int memoryAlign,
+    boolean direct,
+    boolean durableWrites,
+    boolean local) {
+
+  private static final int LARGEST_UNIT = 4096;
+
+  private static final int MAX_ATTEMPTS = 30;
+  private static final Duration PAUSE = Duration.ofMillis(10);
+
+  /**
+   * Opens and claims a file.
+   *
+   * @param wanted whether to use direct I/O if the file supports it
+   */
+  static OpenDeviceFile open(Path path, DeviceAccess access, boolean wanted) throws IOException {
+    FileStatus found = FileStatus.of(path);
+    if (!found.isRegularFile() && !found.isBlockDevice()) {
+      throw new DeviceException(
+          IoFailure.INVALID,
+          "%s is %s; a member is a regular file or a block device".formatted(path, found.kind()));
+    }
+    boolean direct = wanted && found.directOffsetAlign() != 0;
+    int fd = direct ? openFlags(path, found, access, Libc.O_DIRECT) : -1;
+    if (!direct || Errno.EINVAL.is(fd)) {
+      direct = false;
+      fd = openFlags(path, found, access, 0);
+    }
+    if (fd < 0) {
+      throw refusal(path, found, access, fd);
+    }
+    boolean kept = false;
+    try {
+      OpenDeviceFile file = claim(fd, path, found, access, direct);
+      kept = true;
+      return file;
+    } finally {
+      if (!kept) {
+        Libc.close(fd);
+      }
+    }
+  }
+
+  private static int openFlags(Path path, FileStatus file, DeviceAccess access, int flags) {
+    int mode = access instanceof DeviceAccess.ReadOnly ? Libc.O_RDONLY : Libc.O_RDWR;
+    boolean alone = file.isBlockDevice() && access instanceof DeviceAccess.Exclusive;
+    return alone ? openExclusively(path, file, flags | mode) : Libc.open(path, flags | mode);
+  }
+
+  private static int openExclusively(Path path, FileStatus disk, int flags) {
+    return openExclusively(path, disk, flags, OpenDeviceFile::pauseBeforeRetry);
+  }
+
+  private static void pauseBeforeRetry() {
+    try {
+      Env.system().sleep(PAUSE);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Opens a disk exclusively, and retries briefly if the disk is busy. Retries are needed because
+   * the kernel releases a disk slightly after a process that used Linux AIO has closed it.
+   *
+   * @param pause waits between two attempts
+   */
+  static int openExclusively(Path path, FileStatus disk, int flags, Runnable pause) {
+    int fd = Libc.open(path, flags | Libc.O_EXCL);
+    for (int left = MAX_ATTEMPTS;
+        Errno.EBUSY.is(fd) && left > 0 && !DeviceUserFinder.isMountedOrHeld(disk);
+        left--) {
+      pause.run();
+      fd = Libc.open(path, flags | Libc.O_EXCL);
+    }
+    return fd;
+  }
+
+  private static DeviceException refusal(
+      Path path, FileStatus file, DeviceAccess access, int result) {
+    if (Errno.EBUSY.is(result) && file.isBlockDevice()) {
+      return new DeviceException(
+          IoFailure.BUSY, DeviceUserFinder.ofBlockDevice(file, path.toString()));
+    }
+    String purpose = access instanceof DeviceAccess.ReadOnly ? "reading" : "writing";
+    return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
+  }
+
+  private static OpenDeviceFile claim(
+      int fd, Path path, FileStatus found, DeviceAccess access, boolean direct) throws IOException {
+    String name = path.toString();
+    FileStatus file = FileStatus.of(fd, name);
+    if (!file.isSameFile(found)) {
+      throw new DeviceException(
+          IoFailure.GONE, name + " was replaced by another file while it was opened; try again");
+    }
+    FileLocks.take(fd, file, name, access);
+    if (file.isRegularFile() && !(access instanceof DeviceAccess.ReadOnly)) {
+      checkNotBelowLoop(path);
+    }
+    if (file.isBlockDevice()) {
+      return disk(fd, path, file, access, direct);
+    }
+    return regular(fd, name, file, direct);
+  }
+
+  private static void checkNotBelowLoop(Path path) throws DeviceException {
+    Optional<String> loop = DeviceUserFinder.loopDeviceOver(path);
+    if (loop.isPresent()) {
+      throw new DeviceException(
+          IoFailure.BUSY,
+          "%1$s is in use as the backing file of %2$s; detach that first (losetup --detach %2$s)"
+              .formatted(path, loop.get()));
+    }
+  }
+
+  private static OpenDeviceFile disk(
+      int fd, Path path, FileStatus file, DeviceAccess access, boolean direct)
+      throws DeviceException {
+    String name = path.toString();
+    if (access instanceof DeviceAccess.SharedBy) {
+      checkNotMounted(fd, path, file);
+    }
+    if (!(access instanceof DeviceAccess.ReadOnly) && queryIoctl(fd, Libc.BLKROGET, name) != 0) {
+      throw new DeviceException(
+          IoFailure.READ_ONLY,
+          ("%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or use"
+                  + " it read-only (assemble --readonly)")
+              .formatted(name));
+    }
+    int logical = (int) queryIoctl(fd, Libc.BLKSSZGET, name);
+    int physical = (int) queryIoctl(fd, Libc.BLKPBSZGET, name);
+    int minimum = Math.max(SECTOR_BYTES, logical);
+    int memoryAlign = file.directMemoryAlign() > 0 ? file.directMemoryAlign() : minimum;
+    long size = wholeUnits(queryIoctl(fd, Libc.BLKGETSIZE64, name), minimum, name);
+    int preferred = Math.max(LARGEST_UNIT, Math.max(minimum, physical));
+    return new OpenDeviceFile(
+        fd, file, size, minimum, preferred, memoryAlign, direct, direct, true);
+  }
+
+  private static OpenDeviceFile regular(int fd, String name, FileStatus file, boolean direct)
+      throws DeviceException {
+    FileSystem system = FileSystem.of(Libc.fileSystemMagic(fd));
+    int minimum = SECTOR_BYTES;
+    int memoryAlign = 1;
+    if (direct && file.directOffsetAlign() > 0) {
+      minimum = Math.max(SECTOR_BYTES, file.directOffsetAlign());
+      memoryAlign = file.directMemoryAlign();
+    } else if (direct) {
+      minimum = unitByTrial(fd, file.sizeBytes());
+      memoryAlign = minimum;
+    }
+    long size = wholeUnits(file.sizeBytes(), minimum, name);
+    int preferred = Math.max(minimum, Math.clamp(file.preferredBytes(), LARGEST_UNIT, 1 << 20));
+    return new OpenDeviceFile(
+        fd,
+        file,
+        size,
+        minimum,
+        Integer.highestOneBit(preferred),
+        memoryAlign,
+        direct,
+        direct && system.honoursDurableWrites(),
+        system.isLocal());
+  }
+
+  /** Returns whether the kernel can use this buffer for I/O without a copy. */
+  boolean canUseDirectly(ByteBuffer buffer) {
+    return buffer.isDirect() && buffer.alignmentOffset(buffer.position(), memoryAlign) == 0;
+  }
+
+  /** Returns the current size, rounded down to a multiple of the minimum request size. */
+  long sizeNow(String name) throws DeviceException {
+    long bytes =
+        status.isBlockDevice()
+            ? queryIoctl(descriptor, Libc.BLKGETSIZE64, name)
+            : FileStatus.of(descriptor, name).sizeBytes();
+    return wholeUnits(bytes, minimum, name);
+  }
+
+  /**
+   * Finds the minimum request size for direct I/O by trial reads. This method is for kernels that
+   * do not report the size.
+   */
+  private static int unitByTrial(int fd, long fileBytes) {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment buffer = arena.allocate(LARGEST_UNIT, LARGEST_UNIT);
+      int unit = SECTOR_BYTES;
+      while (unit < LARGEST_UNIT) {
+        long offset = fileBytes >= 2L * unit ? unit : 0;
+        if (!Errno.EINVAL.is(Libc.pread(fd, buffer.asSlice(0, unit), offset))) {
+          return unit;
+        }
+        unit *= 2;
+      }
+      return unit;
+    }
+  }
+
+  private static long wholeUnits(long bytes, int unit, String name) throws DeviceException {
+    if (bytes < unit) {
+      throw new DeviceException(
+          IoFailure.INVALID,
+          bytes == 0
+              ? name + " is empty; set the size of a file with truncate -s SIZE FILE"
+              : "%s has %d bytes, less than one sector of %d".formatted(name, bytes, unit));
+    }
+    return bytes - bytes % unit;
+  }
+
+  /**
+   * Checks that a shared disk is not mounted, by briefly opening it exclusively. A node cannot keep
+   * a shared disk open exclusively, so the check runs only once, after the node has locked the
+   * disk. The nodes of one cluster run the check one at a time, because they would otherwise
+   * mistake each other's exclusive open for a mount.
+   */
+  private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
+    int alone;
+    FileLocks.takeTurn(fd, path.toString());
+    try {
+      alone = openExclusively(path, file, Libc.O_RDONLY);
+      if (alone >= 0) {
+        Libc.close(alone);
+      }
+    } finally {
+      FileLocks.endTurn(fd);
+    }
+    if (alone < 0) {
+      throw refusal(path, file, new DeviceAccess.Exclusive(), alone);
+    }
+  }
+
+  private static long queryIoctl(int fd, long request, String name) throws DeviceException {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment answer = arena.allocate(8, 8);
+      int result = Libc.ioctl(fd, request, answer);
+      if (result < 0) {
+        throw Errno.exception(result, "ioctl 0x%x of %s".formatted(request, name));
+      }
+      return request == Libc.BLKGETSIZE64
+          ? answer.get(ValueLayout.JAVA_LONG, 0)
+          : answer.get(ValueLayout.JAVA_INT, 0);
+    }
+  }
+
+  /**
+   * The file systems whose guarantees are known to hold, identified by their statfs(2) magic
+   * numbers.
+   *
+   * <p>Other file systems, including FUSE and network file systems, pass requests to a server that
+   * may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint
+   * and keeps the data, and FUSE passes a durable write on as a flag that a server may ignore. On
+   * such file systems, zeroes are written explicitly, flushes are separate calls, and every range
+   * is reported as allocated.
+   */
+  enum FileSystem {
+    EXT(0xef53, true),
+    XFS(0x58465342, true),
+    BTRFS(0x9123683e, true),
+    F2FS(0xf2f52010, false),
+    TMPFS(0x01021994, false),
+    OVERLAYFS(0x794c7630, false),
+    ZFS(0x2fc12fc1, false),
+    OTHER(0, false);
+
+    private final int magic;
+    private final boolean durableWrites;
+
+    FileSystem(int magic, boolean durableWrites) {
+      this.magic = magic;
+      this.durableWrites = durableWrites;
+    }
+
+    static FileSystem of(long magic) {
+      for (FileSystem known : values()) {
+        if (known.magic == (int) magic) {
+          return known;
+        }
+      }
+      return OTHER;
+    }
+
+    /** Returns whether a direct write with RWF_DSYNC is durable when it returns. */
+    boolean honoursDurableWrites() {
+      return durableWrites;
+    }
+
+    /**
+     * Returns whether only this host's kernel serves the file. If so, holes read as zeroes and can
+     * be distinguished from data, and a flush covers the writes of all users.
+     */
+    boolean isLocal() {
+      return this != OTHER;
+    }
+  }
+}

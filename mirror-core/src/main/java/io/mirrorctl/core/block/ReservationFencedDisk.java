@@ -1,0 +1,465 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.collect.ImmutableSet;
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Collectors;
+
+/**
+ * A SCSI or NVMe disk that accepts writes only from registered nodes. All registered nodes share
+ * one persistent reservation (docs/protocols/fencing.md). Fencing removes a dead node's
+ * registration, which also aborts that node's requests in flight.
+ *
+ * <p>A node is registered for as long as it has the disk open. The node reserves the disk just
+ * before its first write, so other users of the disk are unaffected until then. Before its first
+ * write, the node must check that it is still a member of its cluster, because a stalled node may
+ * register after the other nodes have already fenced it.
+ *
+ * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
+ * fenced node may still be running. The last node stays registered to keep the reservation in
+ * place.
+ *
+ * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. A fenced
+ * node never registers again automatically.
+ *
+ * <p>This class does not protect against the following cases:
+ *
+ * <ul>
+ *   <li>A node dies while fencing another node, and the requests of the fenced node stay in the
+ *       disk for longer than a session timeout.
+ *   <li>An NVMe disk continues a command that it was asked to abort, which the standard allows.
+ *   <li>An operator removes keys while nodes use the disk.
+ *   <li>A cloned host registers after its twin was fenced, or under the same node name.
+ * </ul>
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class ReservationFencedDisk implements FencingDevice {
+  /** How long one call of {@link #fence} waits for the operations of other nodes. */
+  private static final Duration FENCE_TIMEOUT = Duration.ofSeconds(5);
+
+  private static final Duration PAUSE = Duration.ofMillis(50);
+
+  /** A key that no node has, because every node's key contains a nonzero node number. */
+  private static final long UNUSED_KEY = 1;
+
+  private final KernelDisk disk;
+  private final DiskReservations reservations;
+  private final Env env;
+  private final PendingFences owed = new PendingFences();
+  private final ReentrantLock commandLock = new ReentrantLock();
+  private final Set<DeviceFeature> features;
+
+  /**
+   * This node's key as it is registered with the disk. Changed only by the thread that holds {@link
+   * #commandLock}.
+   */
+  private volatile ReservationKey own;
+
+  /** Whether this node has ensured that only registered nodes can write. */
+  private volatile boolean reserved;
+
+  private ReservationFencedDisk(
+      KernelDisk disk, DiskReservations reservations, ReservationKey own, Env env) {
+    this.disk = disk;
+    this.reservations = reservations;
+    this.own = own;
+    this.env = env;
+    this.features =
+        Sets.immutableEnumSet(
+            ImmutableSet.<DeviceFeature>builder()
+                .addAll(disk.features())
+                .add(DeviceFeature.REGISTERED_WRITERS)
+                .build());
+  }
+
+  /**
+   * Opens a disk exclusively on this host, and registers this node.
+   *
+   * @param own this node's key, which no other incarnation of any node has
+   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if the disk cannot fence dead
+   *     nodes, or {@link IoFailure#BUSY} if others are using it; the message explains what to do
+   */
+  public static ReservationFencedDisk open(Path path, ReservationKey own, Env env)
+      throws IOException {
+    checkWhole(path);
+    return of(FileDevice.open(path, new DeviceAccess.Exclusive()), own, env);
+  }
+
+  /**
+   * Like {@link #open}, for a disk that is already open. The disk is closed if this method fails.
+   */
+  public static ReservationFencedDisk of(KernelDisk disk, ReservationKey own, Env env)
+      throws IOException {
+    try {
+      return register(disk, own, env);
+    } catch (IOException | RuntimeException e) {
+      try (disk) {
+        throw e;
+      }
+    }
+  }
+
+  /**
+   * Rejects any device that is not a whole, directly attached disk. A reservation applies to the
+   * whole disk, and to the path through which the reservation was made.
+   */
+  private static void checkWhole(Path path) throws DeviceException {
+    FileStatus file = FileStatus.of(path);
+    Path device = Path.of("/sys/dev/block", file.deviceMajor() + ":" + file.deviceMinor());
+    if (!file.isBlockDevice()) {
+      throw unsupported(path.toString(), "it is " + file.kind());
+    }
+    if (Files.exists(device.resolve("partition"))) {
+      throw unsupported(
+          path.toString(),
+          "it is a partition, and reservations are for whole disks; use the whole disk");
+    }
+    if (Files.exists(device.resolve("dm"))) {
+      throw unsupported(
+          path.toString(),
+          "it is a device mapper device, which does not register paths that are added"
+              + " later (multipath)");
+    }
+  }
+
+  private static DeviceException unsupported(String name, String why) {
+    return new DeviceException(
+        IoFailure.NOT_SUPPORTED,
+        "%s cannot fence dead nodes with reservations: %s; --fence exec:CMD works with every disk"
+            .formatted(name, why));
+  }
+
+  private static ReservationFencedDisk register(KernelDisk disk, ReservationKey own, Env env)
+      throws DeviceException {
+    String name = disk.name();
+    try {
+      var reservations = new DiskReservations(name, disk);
+      Set<Long> keys = reservations.keys();
+      checkSameCluster(name, own, keys);
+      if (reservations.lacksType()) {
+        throw new DeviceException(
+            IoFailure.NOT_SUPPORTED,
+            "the disk does not support an all-registrants reservation type");
+      }
+      boolean guards = keys.stream().map(own::decodePeerKey).anyMatch(ReservationKey::guards);
+      var reserved =
+          new ReservationFencedDisk(disk, reservations, guards ? own.guarding() : own, env);
+      disk.atEnd(reserved::leave);
+      reservations.register(reserved.own);
+      // Test preemption now, rather than when a node has died.
+      var _ = reservations.preempt(reserved.own.number(), UNUSED_KEY);
+      return reserved;
+    } catch (DeviceException e) {
+      throw switch (e.failure()) {
+        case NOT_SUPPORTED, INVALID, OTHER -> unsupported(name, e.getMessage());
+        default -> e;
+      };
+    }
+  }
+
+  private static void checkSameCluster(String name, ReservationKey own, Set<Long> keys)
+      throws DeviceException {
+    String others =
+        keys.stream()
+            .filter(key -> !own.isSameCluster(key))
+            .map("0x%016x"::formatted)
+            .collect(Collectors.joining(", "));
+    if (!others.isEmpty()) {
+      throw new DeviceException(
+          IoFailure.BUSY,
+          ("%s: hosts of another cluster are registered with the disk, with key %s; use"
+                  + " another disk, or stop those hosts first and then remove the keys with"
+                  + " sg_persist. Removing the keys disables their fencing, and two clusters that"
+                  + " write to one disk destroy its data")
+              .formatted(name, others));
+    }
+  }
+
+  /**
+   * Unregisters this node after its last request has completed, so that no other node has to fence
+   * this node on the disk.
+   */
+  private void leave(DiskCalls calls) {
+    try {
+      var last = new DiskReservations(disk.name(), calls);
+      long began = env.millis();
+      while (!tryLeave(last) && env.millis() - began < FENCE_TIMEOUT.toMillis()) {
+        env.sleep(PAUSE.plusMillis(env.random().nextLong(PAUSE.toMillis())));
+      }
+    } catch (DeviceException e) {
+      // The other nodes, or this node's next incarnation, will remove the key.
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Tries to unregister this node, and returns false if the attempt must be repeated. After a node
+   * has been fenced, at least one node whose key records the fencing must stay registered. Nodes
+   * with such keys therefore unregister one at a time.
+   */
+  private boolean tryLeave(DiskReservations last) throws DeviceException {
+    ReservationKey leaving = own.busy(true);
+    if (!own.guards()) {
+      last.unregister(own.number());
+      return true;
+    }
+    if (!last.change(own.number(), leaving.number())) {
+      return true; // This node has been fenced.
+    }
+    List<ReservationKey> others = clusterKeys(last);
+    others.remove(leaving);
+    boolean isAlone = others.stream().noneMatch(ReservationKey::busy);
+    if (isAlone && others.stream().anyMatch(ReservationKey::guards)) {
+      last.unregister(leaving.number());
+    } else {
+      var _ = last.change(leaving.number(), own.busy(false).number());
+    }
+    return isAlone;
+  }
+
+  private List<ReservationKey> clusterKeys(DiskReservations from) throws DeviceException {
+    return from.keys().stream()
+        .filter(own::isSameCluster)
+        .map(own::decodePeerKey)
+        .collect(Collectors.toCollection(ArrayList::new));
+  }
+
+  @Override
+  public Fence fence(Map<Integer, Long> victims) throws IOException {
+    owed.add(victims);
+    try {
+      preemptAll(victims);
+      return Fence.DONE;
+    } catch (DeviceException e) {
+      return switch (e.failure()) {
+        case GONE, TIMEOUT, MEDIUM -> Fence.BEFORE_USE;
+        default -> throw e;
+      };
+    }
+  }
+
+  @Override
+  public void fenceFirst(Map<Integer, Long> victims) {
+    owed.addNew(victims);
+  }
+
+  private void preemptAll(Map<Integer, Long> victims) throws IOException {
+    commandLock.lock();
+    try {
+      long began = env.millis();
+      while (!fenceStep(victims)) {
+        if (env.millis() - began > FENCE_TIMEOUT.toMillis()) {
+          throw new DeviceException(
+              IoFailure.BUSY, disk.name() + ": another node is still fencing a dead node");
+        }
+        env.sleep(PAUSE);
+      }
+      owed.markDelivered(victims);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException)
+          new InterruptedIOException("interrupted while fencing a node").initCause(e);
+    } finally {
+      commandLock.unlock();
+    }
+  }
+
+  /**
+   * Performs one step of fencing, and returns whether the victims can no longer write and have no
+   * requests in flight. A victim may still have requests in flight after another node has removed
+   * the victim's key. The fencing node keeps its own key marked as busy until those requests have
+   * ended.
+   */
+  private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
+    List<ReservationKey> keys = refreshKeys();
+    List<ReservationKey> found = keys.stream().filter(key -> key.isUpTo(victims)).toList();
+    if (!found.isEmpty()) {
+      changeOwnKey(own.busy(true).guarding());
+      for (ReservationKey victim : found) {
+        var _ = reservations.preempt(own.number(), victim.number());
+      }
+      changeOwnKey(own.busy(false));
+      return false;
+    }
+    if (own.busy()) { // A lost path interrupted this node's previous attempt.
+      changeOwnKey(own.busy(false));
+      return false;
+    }
+    if (keys.stream().anyMatch(ReservationKey::busy)) {
+      return false;
+    }
+    if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
+      changeOwnKey(own.guarding());
+    }
+    // Reserve the disk again, in case the reservation has been lost.
+    if (reserved) {
+      checkRegistered(reservations.reserve(own.number()));
+    }
+    return true;
+  }
+
+  /**
+   * Reads the registered keys, and refreshes the cached key of this node. A command whose response
+   * was lost may have changed this node's key.
+   */
+  private List<ReservationKey> refreshKeys() throws DeviceException {
+    List<ReservationKey> keys = clusterKeys(reservations);
+    for (ReservationKey key : keys) {
+      if (key.node() == own.node() && key.incarnation() == own.incarnation()) {
+        own = key;
+      }
+    }
+    return keys;
+  }
+
+  private void changeOwnKey(ReservationKey next) throws DeviceException {
+    // A command that is retried after a lost response conflicts with its own first attempt.
+    checkRegistered(
+        reservations.change(own.number(), next.number())
+            || reservations.keys().contains(next.number()));
+    own = next;
+  }
+
+  private void reserve() throws IOException {
+    commandLock.lock();
+    try {
+      if (!reserved) {
+        var _ = refreshKeys();
+        checkRegistered(reservations.reserve(own.number()));
+        reserved = true;
+      }
+    } finally {
+      commandLock.unlock();
+    }
+  }
+
+  private void checkRegistered(boolean done) throws DeviceException {
+    if (!done) {
+      throw new DeviceException(
+          IoFailure.BUSY,
+          ("%s: this node is not registered with the disk any more, or another host has"
+                  + " reserved it; if no other host has, run mirrorctl eject NODE with this"
+                  + " node's name on another node, and this node will register again when it"
+                  + " rejoins")
+              .formatted(disk.name()));
+    }
+  }
+
+  /** Fences any pending dead nodes. Called before every request. */
+  private void applyPendingFences() throws IOException {
+    if (owed.any()) {
+      preemptAll(owed.pending());
+    }
+  }
+
+  private void prepareToWrite() throws IOException {
+    if (!reserved) {
+      reserve();
+    }
+    applyPendingFences();
+  }
+
+  // ---- requests ----------------------------------------------------------------------------
+
+  @Override
+  public String name() {
+    return disk.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return disk.sizeBytes();
+  }
+
+  @Override
+  public long remeasure() throws IOException {
+    return disk.remeasure();
+  }
+
+  @Override
+  public Optional<String> checkPath() throws IOException {
+    return disk.checkPath();
+  }
+
+  @Override
+  public Optional<String> trouble() {
+    return disk.trouble();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return disk.blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return features;
+  }
+
+  @Override
+  public void read(long offset, ByteBuffer into) throws IOException {
+    applyPendingFences();
+    disk.read(offset, into);
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    prepareToWrite();
+    disk.write(offset, from, options);
+  }
+
+  @Override
+  public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    return !owed.any()
+        && (reserved || !transfer.isWrite())
+        && disk.start(batch, offset, buffer, transfer);
+  }
+
+  @Override
+  public void flush() throws IOException {
+    applyPendingFences();
+    disk.flush();
+  }
+
+  @Override
+  public boolean startFlush(Batch batch, Transfer flush) {
+    return !owed.any() && disk.startFlush(batch, flush);
+  }
+
+  @Override
+  public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    prepareToWrite();
+    disk.discard(offset, length, options);
+  }
+
+  @Override
+  public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    prepareToWrite();
+    disk.writeZeroes(offset, length, options);
+  }
+
+  @Override
+  public List<Extent> extents(long offset, long length) throws IOException {
+    applyPendingFences();
+    return disk.extents(offset, length);
+  }
+
+  @Override
+  public void close() throws IOException {
+    disk.close();
+  }
+}

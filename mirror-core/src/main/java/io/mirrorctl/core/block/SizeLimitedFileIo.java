@@ -1,0 +1,99 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.base.CharMatcher;
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.charset.CharacterCodingException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
+
+/**
+ * A utility that reads and writes whole small files, such as settings, keys, passwords and state.
+ * Reads are limited in size, so reading a disk or {@code /dev/zero} by mistake uses no more memory
+ * than reading a small file.
+ */
+public final class SizeLimitedFileIo {
+  /** The maximum size of a file that can be read. */
+  public static final int MAX_BYTES = 1 << 20;
+
+  private static final String BYTE_ORDER_MARK = "\uFEFF";
+
+  private SizeLimitedFileIo() {}
+
+  /**
+   * Reads all bytes of a file.
+   *
+   * @throws IOException if the file cannot be read, or is larger than {@link #MAX_BYTES}, in which
+   *     case the message does not name the file
+   */
+  public static byte[] read(Path file) throws IOException {
+    try (InputStream in = Files.newInputStream(file)) {
+      byte[] bytes = in.readNBytes(MAX_BYTES + 1);
+      if (bytes.length > MAX_BYTES) {
+        throw new IOException("the file is larger than the limit of 1 MiB");
+      }
+      return bytes;
+    }
+  }
+
+  /**
+   * Reads a file as text.
+   *
+   * @throws CharacterCodingException if the file is not valid UTF-8
+   * @throws IOException as for {@link #read}
+   */
+  public static String readText(Path file) throws IOException {
+    return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(read(file))).toString();
+  }
+
+  /**
+   * Returns a single-line text without the byte order mark and trailing line breaks that editors
+   * add.
+   */
+  public static String onlyLine(String text) {
+    String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
+    return CharMatcher.anyOf("\r\n").trimTrailingFrom(line);
+  }
+
+  /**
+   * Atomically replaces or creates a file. The file always has either its old or its new content,
+   * and the new content is durable when this method returns. The temporary file has the same name
+   * with {@code .new} appended.
+   */
+  public static void replace(Path file, byte[] content) throws IOException {
+    Path fresh = file.resolveSibling(file.getFileName() + ".new");
+    try (FileChannel out =
+        FileChannel.open(
+            fresh,
+            StandardOpenOption.CREATE,
+            StandardOpenOption.WRITE,
+            StandardOpenOption.TRUNCATE_EXISTING)) {
+      ByteBuffer bytes = ByteBuffer.wrap(content);
+      while (bytes.hasRemaining()) {
+        int _ = out.write(bytes);
+      }
+      out.force(true);
+    }
+    Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE, StandardCopyOption.REPLACE_EXISTING);
+    flushDirectory(file);
+  }
+
+  /** Deletes a file if it exists. The deletion is durable when this method returns. */
+  public static void delete(Path file) throws IOException {
+    if (Files.deleteIfExists(file)) {
+      flushDirectory(file);
+    }
+  }
+
+  static void flushDirectory(Path of) throws IOException {
+    try (FileChannel directory =
+        FileChannel.open(of.toAbsolutePath().getParent(), StandardOpenOption.READ)) {
+      directory.force(true);
+    }
+  }
+}

@@ -1,0 +1,74 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.block.DeviceMapperDevice.Target;
+import java.util.List;
+import java.util.Set;
+import java.util.function.Function;
+
+/**
+ * A detector for volumes that are allocated from a device-mapper thin pool (dm-thin) that zeroes
+ * new blocks. In such a volume, unallocated ranges read as zeroes, and so do the unwritten parts of
+ * blocks that are allocated later.
+ */
+final class ThinVolumeDetector {
+  /** Pool features that do not affect zeroing. */
+  private static final ImmutableSet<String> HARMLESS =
+      ImmutableSet.of("no_discard_passdown", "error_if_no_space");
+
+  /**
+   * The index of a pool's first feature argument, after its two disks, its block size and its low
+   * water mark.
+   */
+  private static final int FEATURES = 5;
+
+  private ThinVolumeDetector() {}
+
+  /**
+   * Returns whether the device is currently a thin volume whose pool zeroes new blocks. The pool's
+   * administrator can change this setting. Returns false if the setting cannot be determined.
+   */
+  static boolean isZeroingThinVolume(FileStatus device) {
+    return isZeroingThinVolume(
+        new DeviceMapperDevice(device.deviceMajor(), device.deviceMinor()),
+        DeviceMapperDevice::table);
+  }
+
+  /**
+   * Returns whether the device is a thin volume that reads as zeroes.
+   *
+   * @param tables returns a device's table, or an empty list if it has none
+   */
+  static boolean isZeroingThinVolume(
+      DeviceMapperDevice device, Function<DeviceMapperDevice, ? extends List<Target>> tables) {
+    List<Target> parts = tables.apply(device);
+    return !parts.isEmpty() && parts.stream().allMatch(part -> isThin(part, tables));
+  }
+
+  private static boolean isThin(
+      Target part, Function<DeviceMapperDevice, ? extends List<Target>> tables) {
+    if (part.arguments().size() != 2) {
+      // A thin volume with a third argument reads its unallocated ranges from that external origin.
+      return false;
+    }
+    return DeviceMapperDevice.parse(part.arguments().getFirst())
+        .map(below ->
+            switch (part.type()) {
+              case "thin" -> givesZeroes(tables.apply(below));
+              case "linear" -> isZeroingThinVolume(below, tables);
+              default -> false;
+            })
+        .orElse(false);
+  }
+
+  private static boolean givesZeroes(List<Target> pool) {
+    if (pool.size() != 1 || !pool.getFirst().type().equals("thin-pool")) {
+      return false;
+    }
+    List<String> arguments = pool.getFirst().arguments();
+    return arguments.size() >= FEATURES - 1
+        && Set.copyOf(arguments.subList(Math.min(FEATURES, arguments.size()), arguments.size()))
+            .stream()
+            .allMatch(HARMLESS::contains);
+  }
+}

@@ -1,0 +1,196 @@
+package io.mirrorctl.core.checksum;
+
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.util.Arrays;
+import java.util.BitSet;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The changes to a checksum page that are not stored on the members yet. A <em>note</em> is a
+ * checksum that the stored page does not have yet. A <em>stale</em> block was written without a
+ * known checksum, so its checksum has to be computed from the data. Blocks are identified by their
+ * index in the page.
+ *
+ * <p>Threading: guarded by the lock of {@link ChecksumTable}.
+ */
+final class PendingChecksumUpdates {
+  /** The approximate memory use of an instance without notes, including its map entry. */
+  private static final int OWN_BYTES = 120;
+
+  private static final int BIT_SET_BYTES = 40;
+
+  private int blocks;
+  private boolean amendsStoredPage;
+
+  /** The stale blocks, or null if there are none. Any note of a stale block is ignored. */
+  private @Nullable BitSet stale;
+
+  private long drafts;
+
+  /** The indexes of the blocks that have notes, in ascending order. */
+  private short[] indexes = new short[2];
+
+  private int[] values = new int[2];
+  private int count;
+  private long changes;
+
+  /**
+   * Creates an instance without notes.
+   *
+   * @param blocks the number of blocks in the page
+   * @param amends whether the stored page is valid for all blocks without a note
+   */
+  PendingChecksumUpdates(int blocks, boolean amends) {
+    this.blocks = blocks;
+    this.amendsStoredPage = amends;
+  }
+
+  /** Returns whether the stored page is valid for all blocks without a note. */
+  boolean amendsStoredPage() {
+    return amendsStoredPage;
+  }
+
+  /** Returns whether a page that is valid for all blocks can be assembled. */
+  boolean isComplete() {
+    return amendsStoredPage || count == blocks;
+  }
+
+  /** Returns a counter that increases with each note and each invalidation. */
+  long changes() {
+    return changes;
+  }
+
+  int bytes() {
+    int staleBytes = stale == null ? 0 : BIT_SET_BYTES + stale.size() / Byte.SIZE;
+    return OWN_BYTES + staleBytes + values.length * (Short.BYTES + Integer.BYTES);
+  }
+
+  boolean has(int index) {
+    return find(index) >= 0;
+  }
+
+  /**
+   * Returns the unstored checksum of a block. Returns {@link BlockChecksums#NONE} if the block is
+   * stale, and {@code otherwise} if the block has no unstored checksum.
+   */
+  int get(int index, int otherwise) {
+    if (isStale(index)) {
+      return BlockChecksums.NONE;
+    }
+    int place = find(index);
+    return place >= 0 ? values[place] : otherwise;
+  }
+
+  void put(int index, int value) {
+    changes++;
+    int place = find(index);
+    if (place < 0) {
+      place = -place - 1;
+      makeRoom(place);
+      indexes[place] = (short) index;
+    }
+    values[place] = value;
+    if (stale != null) {
+      stale.clear(index);
+      stale = stale.isEmpty() ? null : stale;
+    }
+  }
+
+  /** Marks the blocks from the first index up to, but not including, the second index as stale. */
+  void invalidate(int from, int to) {
+    changes++;
+    if (stale == null) {
+      stale = new BitSet(blocks);
+    }
+    stale.set(from, to);
+  }
+
+  boolean isStale(int index) {
+    return stale != null && stale.get(index);
+  }
+
+  /** Returns the first stale block at or after the index, or -1. */
+  int nextStale(int from) {
+    return stale == null ? -1 : stale.nextSetBit(from);
+  }
+
+  int staleBlocks() {
+    return stale == null ? 0 : stale.cardinality();
+  }
+
+  /**
+   * Returns whether the page is complete and worth storing now, without waiting for the checksums
+   * of its stale blocks.
+   */
+  boolean isPending() {
+    return isComplete() && (count > 0 || stale == null);
+  }
+
+  /** Discards all unstored checksums and marks their blocks as stale. */
+  void invalidateNotes() {
+    for (int place = 0; place < count; place++) {
+      invalidate(indexes[place], indexes[place] + 1);
+    }
+    truncate(0);
+  }
+
+  /** Returns the number of a new draft of the page, which supersedes all earlier ones. */
+  long nextDraft() {
+    return ++drafts;
+  }
+
+  /**
+   * Drops the checksums that were stored with the given draft of the page. Does nothing if a later
+   * draft may have replaced that draft on the members.
+   */
+  void rebase(long draft, Page stored) {
+    if (draft != drafts) {
+      return;
+    }
+    int remaining = 0;
+    for (int place = 0; place < count; place++) {
+      if (!isStale(indexes[place]) && values[place] != stored.value(indexes[place])) {
+        indexes[remaining] = indexes[place];
+        values[remaining++] = values[place];
+      }
+    }
+    truncate(remaining);
+    amendsStoredPage = true;
+  }
+
+  private void truncate(int remaining) {
+    count = remaining;
+    indexes = Arrays.copyOf(indexes, Math.max(2, count));
+    values = Arrays.copyOf(values, indexes.length);
+  }
+
+  /** Sets the number of blocks after the array has grown. */
+  void extend(int newBlocks) {
+    blocks = newBlocks;
+  }
+
+  /**
+   * Searches like {@link Arrays#binarySearch}, with fast paths for a full page and for notes that
+   * arrive in order.
+   */
+  private int find(int index) {
+    if (count == blocks) {
+      return index;
+    }
+    if (count == 0 || indexes[count - 1] < index) {
+      return -count - 1;
+    }
+    return Arrays.binarySearch(indexes, 0, count, (short) index);
+  }
+
+  private void makeRoom(int place) {
+    if (count == values.length) {
+      int room = Math.min(blocks, 4 * count);
+      indexes = Arrays.copyOf(indexes, room);
+      values = Arrays.copyOf(values, room);
+    }
+    System.arraycopy(indexes, place, indexes, place + 1, count - place);
+    System.arraycopy(values, place, values, place + 1, count - place);
+    count++;
+  }
+}

@@ -1,0 +1,110 @@
+package io.mirrorctl.core.checksum;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.util.BitSet;
+import java.util.LinkedHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
+
+/**
+ * A cache of the checksums against which a shared array verifies reads. Another node may have
+ * written a block since its checksum page was read, so the cached checksums are only
+ * <em>hints</em>. A mismatch makes a block suspect, but never decides which copy is correct.
+ *
+ * <p>Threading: any thread. No method performs I/O.
+ */
+public final class ReadChecksumCache {
+  private static final long LIFETIME_NANOS = TimeUnit.MINUTES.toNanos(1);
+
+  /** The memory use in bytes of a page, its two bit sets and its map entry. */
+  private static final int ENTRY_BYTES = 4608;
+
+  /**
+   * A cached page.
+   *
+   * @param outdated blocks that were written since this version of the page was stored
+   * @param muted blocks that are not verified until the entry expires
+   */
+  private record CachedPage(Page page, long loadedAt, BitSet outdated, BitSet muted) {}
+
+  private final int valuesPerPage;
+  private final long capacity;
+  private final Ticker ticker;
+  private final LinkedHashMap<Integer, CachedPage> pages = new LinkedHashMap<>(16, 0.75f, true);
+
+  public ReadChecksumCache(int valuesPerPage, long budgetBytes, Ticker ticker) {
+    this.valuesPerPage = valuesPerPage;
+    this.capacity = budgetBytes / ENTRY_BYTES;
+    this.ticker = ticker;
+  }
+
+  /** Returns how many pages fit into the budget. */
+  public long capacity() {
+    return capacity;
+  }
+
+  /**
+   * Returns whether all pages from {@code first} up to, but not including, {@code end} are cached
+   * and have not expired.
+   */
+  public synchronized boolean has(int first, int end) {
+    long now = ticker.read();
+    for (int index = first; index < end; index++) {
+      CachedPage cached = pages.get(index);
+      if (cached == null || now - cached.loadedAt >= LIFETIME_NANOS) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns the cached checksums of a range. An expired page is used until it is replaced. */
+  public synchronized BlockChecksums of(SectorRange range) {
+    BlockChecksums values = BlockChecksums.none(range);
+    CachedPage cached = null;
+    for (long block = values.first(); block < values.end(); block++) {
+      int index = (int) (block % valuesPerPage);
+      if (index == 0 || block == values.first()) {
+        cached = pages.get((int) (block / valuesPerPage));
+      }
+      if (cached != null && !cached.outdated.get(index) && !cached.muted.get(index)) {
+        values.set(block, cached.page.value(index));
+      }
+    }
+    return values;
+  }
+
+  /** Caches a page that was just read from the members. */
+  public synchronized void put(int index, Page page) {
+    CachedPage old = pages.get(index);
+    BitSet outdated = old != null && old.page.equals(page) ? old.outdated : new BitSet();
+    pages.put(index, new CachedPage(page, ticker.read(), outdated, new BitSet()));
+    if (pages.size() > capacity) {
+      pages.pollFirstEntry();
+    }
+  }
+
+  /** Ignores the cached checksum of a written block until a newer version of its page is cached. */
+  public void outdate(long block) {
+    set(block, CachedPage::outdated);
+  }
+
+  /** Ignores the cached checksum of a block until its page is read again. */
+  public void mute(long block) {
+    set(block, CachedPage::muted);
+  }
+
+  private synchronized void set(long block, Function<CachedPage, BitSet> bits) {
+    CachedPage cached = pages.get((int) (block / valuesPerPage));
+    if (cached != null) {
+      bits.apply(cached).set((int) (block % valuesPerPage));
+    }
+  }
+
+  /** Drops a page that has changed on the members. */
+  public synchronized void evict(int index) {
+    pages.remove(index);
+  }
+}

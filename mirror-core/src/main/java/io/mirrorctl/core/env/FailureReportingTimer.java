@@ -1,0 +1,41 @@
+package io.mirrorctl.core.env;
+
+import java.util.concurrent.Future;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A single-threaded timer that passes the failures of its tasks to its thread's uncaught exception
+ * handler, as an ordinary executor does. The JDK's timer only stores a failure in a future, which
+ * background work never reads. This timer also runs a periodic task again after a failure, whereas
+ * the JDK would cancel the task.
+ */
+final class FailureReportingTimer extends ScheduledThreadPoolExecutor {
+  FailureReportingTimer(ThreadFactory threads) {
+    super(1, threads);
+  }
+
+  @Override
+  public ScheduledFuture<?> scheduleAtFixedRate(
+      Runnable task, long initialDelay, long period, TimeUnit unit) {
+    return super.scheduleAtFixedRate(() -> Background.runLogged(task), initialDelay, period, unit);
+  }
+
+  @Override
+  public ScheduledFuture<?> scheduleWithFixedDelay(
+      Runnable task, long initialDelay, long delay, TimeUnit unit) {
+    return super.scheduleWithFixedDelay(
+        () -> Background.runLogged(task), initialDelay, delay, unit);
+  }
+
+  @Override
+  protected void afterExecute(Runnable task, @Nullable Throwable thrown) {
+    if (task instanceof Future<?> result && result.state() == Future.State.FAILED) {
+      Thread self = Thread.currentThread();
+      self.getUncaughtExceptionHandler().uncaughtException(self, result.exceptionNow());
+    }
+  }
+}

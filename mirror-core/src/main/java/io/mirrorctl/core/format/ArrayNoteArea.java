@@ -1,0 +1,160 @@
+package io.mirrorctl.core.format;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * The area on a member that stores a note, which is a text supplied by the array's user; see
+ * docs/reference/formats.md. The area is in the gap before the data, ahead of the space reserved
+ * for all claim blocks, and has two locations for the note. The two locations are written
+ * alternately, so a write that is interrupted by a power failure leaves the previous note intact.
+ *
+ * @param startSector the device sector of the first location
+ */
+public record ArrayNoteArea(long startSector) {
+  /** The maximum size of a note's text in bytes. */
+  public static final int MAX_TEXT_BYTES = ArrayNoteArea.COPY_BYTES - ArrayNoteArea.HEADER_BYTES;
+
+  private static final int COPY_BYTES = 128 << 10;
+  private static final int HEADER_BYTES = 64;
+  private static final int COPIES = 2;
+  private static final long SECTORS = (long) COPIES * COPY_BYTES / SectorRange.SECTOR_BYTES;
+  private static final int BLOCK_BYTES = 4096;
+
+  /**
+   * The number of claim blocks for which space is left. The area's location therefore depends only
+   * on the data offset, and does not move when the number of slots changes.
+   */
+  private static final int RESERVED_CLAIMS = 64;
+
+  private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
+  private static final int AT_NUMBER = 40;
+  private static final int AT_LENGTH = 48;
+  private static final int AT_ATTRIBUTES = 52;
+  private static final int AT_SEAL = 56;
+
+  public ArrayNoteArea {
+    checkArgument(startSector > 0, "invalid note area at sector %s", startSector);
+  }
+
+  /**
+   * A text that the array's user stores on the members.
+   *
+   * @param number the sequence number; of two notes, the note with the higher number is current
+   * @param text the text; empty if the note was withdrawn
+   * @param attributes bits that the author of the text defines; earlier releases ignore them and
+   *     write 0
+   * @param seal the array's event count at the time when the array was stopped with this note up to
+   *     date, or 0
+   */
+  public record Note(long number, String text, int attributes, long seal) {
+    /** Creates a note without attributes or a seal. */
+    public Note(long number, String text) {
+      this(number, text, 0, 0);
+    }
+
+    /**
+     * Returns a copy of this note whose seal is the given event count. On disk, the two notes
+     * differ only in their first sector.
+     */
+    public Note withSeal(long events) {
+      return new Note(number, text, attributes, events);
+    }
+  }
+
+  /**
+   * Returns the area on a member, or empty if there is no room or other metadata is stored there.
+   *
+   * @param used the ranges that the bitmap and the claim blocks occupy
+   */
+  public static Optional<ArrayNoteArea> of(Superblock member, List<SectorRange> used) {
+    long blocks = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
+    long end = member.dataOffset() / blocks * blocks - OwnershipClaimArea.sectors(RESERVED_CLAIMS);
+    long start = end - SECTORS;
+    if (start < member.superOffset() + SuperblockRules.BLOCK_SECTORS) {
+      return Optional.empty();
+    }
+    var area = new ArrayNoteArea(start);
+    SectorRange log = OwnershipClaimArea.log(member);
+    boolean isFree =
+        used.stream().noneMatch(area.range()::overlaps)
+            && (log.isEmpty() || !area.range().overlaps(log));
+    return isFree ? Optional.of(area) : Optional.empty();
+  }
+
+  /** Returns the device sectors of both locations. */
+  public SectorRange range() {
+    return SectorRange.ofLength(startSector, SECTORS);
+  }
+
+  /**
+   * Reads the array's current note, or returns empty if there is none. A bad sector invalidates
+   * only the location that contains it.
+   */
+  public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
+    var reader = AlignedReader.ignoringBadSectors(device);
+    Optional<Note> newest = Optional.empty();
+    for (int place = 0; place < COPIES; place++) {
+      Optional<Note> found = decode(reader.read(offsetBytes(place), COPY_BYTES), array);
+      if (found.isPresent() && (newest.isEmpty() || found.get().number() > newest.get().number())) {
+        newest = found;
+      }
+    }
+    return newest;
+  }
+
+  private long offsetBytes(long number) {
+    return range().startBytes() + Math.floorMod(number, (long) COPIES) * COPY_BYTES;
+  }
+
+  /** Writes a note durably to the location that its number selects. */
+  public void write(BlockDevice device, UUID array, Note note) throws IOException {
+    byte[] text = note.text().getBytes(UTF_8);
+    checkArgument(text.length <= MAX_TEXT_BYTES, "a note of %s bytes is too long", text.length);
+    int length = Math.ceilDiv(HEADER_BYTES + text.length, BLOCK_BYTES) * BLOCK_BYTES;
+    ByteBuffer bytes = AlignedBuffers.shared().acquire(length);
+    try {
+      ByteBuffer b = HEADER.begin(bytes, length, array);
+      b.putLong(AT_NUMBER, note.number());
+      b.putInt(AT_LENGTH, text.length);
+      b.putInt(AT_ATTRIBUTES, note.attributes());
+      b.putLong(AT_SEAL, note.seal());
+      b.put(HEADER_BYTES, text);
+      BlockHeader.seal(b, HEADER_BYTES + text.length);
+      device.write(offsetBytes(note.number()), bytes, WriteOption.ONLY_DURABLE);
+    } finally {
+      AlignedBuffers.shared().release(bytes);
+    }
+  }
+
+  /** Decodes a note. Returns empty unless the data is an intact note of this array and version. */
+  private static Optional<Note> decode(ByteBuffer place, UUID array) {
+    if (place.remaining() < COPY_BYTES) {
+      return Optional.empty();
+    }
+    ByteBuffer b = place.slice().order(ByteOrder.LITTLE_ENDIAN);
+    int length = b.getInt(AT_LENGTH);
+    if (length < 0 || length > MAX_TEXT_BYTES || !HEADER.isValid(b, HEADER_BYTES + length, array)) {
+      return Optional.empty();
+    }
+    byte[] text = new byte[length];
+    b.get(HEADER_BYTES, text);
+    return Optional.of(
+        new Note(
+            b.getLong(AT_NUMBER),
+            new String(text, UTF_8),
+            b.getInt(AT_ATTRIBUTES),
+            b.getLong(AT_SEAL)));
+  }
+}

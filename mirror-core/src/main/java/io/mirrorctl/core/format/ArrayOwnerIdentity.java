@@ -1,0 +1,35 @@
+package io.mirrorctl.core.format;
+
+import java.util.UUID;
+
+/**
+ * The identity of the node that is using an array.
+ *
+ * @param ensemble the ID shared by all nodes that may use the array together. For a cluster, the ID
+ *     is a random number that is stored in ZooKeeper. A node that uses the array exclusively has a
+ *     new ID for each use
+ * @param cluster the human-readable name of the cluster; empty for a node that uses the array
+ *     exclusively
+ * @param node the human-readable name of the node
+ * @param incarnation the node's incarnation in its cluster, or 0 if there is no cluster
+ */
+public record ArrayOwnerIdentity(UUID ensemble, String cluster, String node, long incarnation) {
+
+  /** Returns the identity of a node that shares the array with the other nodes of its cluster. */
+  public static ArrayOwnerIdentity ofCluster(
+      UUID ensemble, String cluster, String node, long incarnation) {
+    return new ArrayOwnerIdentity(ensemble, cluster, node, incarnation);
+  }
+
+  /** Returns the identity of a node that uses the array exclusively. */
+  public static ArrayOwnerIdentity alone(UUID use, String node) {
+    return new ArrayOwnerIdentity(use, "", node, 0);
+  }
+
+  @Override
+  public String toString() {
+    return cluster.isEmpty()
+        ? "node %s, which uses it outside any cluster".formatted(node)
+        : "node %s of cluster %s".formatted(node, cluster);
+  }
+}

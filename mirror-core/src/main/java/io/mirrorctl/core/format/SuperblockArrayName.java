@@ -1,0 +1,64 @@
+package io.mirrorctl.core.format;
+
+import io.mirrorctl.core.env.HostName;
+import java.nio.charset.StandardCharsets;
+import java.util.Optional;
+import java.util.regex.Pattern;
+
+/**
+ * Builds the name of an array as its superblocks record it, {@code HOST:NAME} or {@code
+ * CLUSTER:NAME}, and validates the names of arrays and clusters.
+ */
+public final class SuperblockArrayName {
+  /**
+   * The maximum length of a name. The superblock's field has 32 bytes, the last of which is NUL, as
+   * with mdadm.
+   */
+  private static final int MAX_BYTES = 31;
+
+  private static final int MAX_CLUSTER_BYTES = 63;
+
+  /** The pattern of a valid name. Nodes also accept every name that matches it. */
+  private static final Pattern ALLOWED = Pattern.compile("[A-Za-z0-9][A-Za-z0-9_.-]*");
+
+  private SuperblockArrayName() {}
+
+  /** Returns the reason why the text is not a valid array name, or empty if it is valid. */
+  public static Optional<String> validationError(String name) {
+    return validationError(name, MAX_BYTES);
+  }
+
+  /** Returns the reason why the text is not a valid cluster name, or empty if it is valid. */
+  public static Optional<String> clusterValidationError(String name) {
+    return validationError(name, MAX_CLUSTER_BYTES);
+  }
+
+  private static Optional<String> validationError(String name, int most) {
+    if (!ALLOWED.matcher(name).matches()) {
+      return Optional.of(
+          "\"%s\": a name has letters, digits and _ . - only, and begins with a letter or digit"
+              .formatted(name));
+    }
+    return name.length() > most
+        ? Optional.of("\"%s\": a name has at most %d characters".formatted(name, most))
+        : Optional.empty();
+  }
+
+  /**
+   * Returns the {@code HOST:NAME} form for an array that belongs to one host. The host name is
+   * shortened to fit; see {@link HostName}.
+   */
+  public static String onHost(String host, String name) {
+    return inSuperblock(HostName.shortenTo(MAX_BYTES - 1 - name.length(), host), name);
+  }
+
+  /**
+   * Returns the name with its prefix, as mdadm writes it into superblocks. The prefix is omitted if
+   * it does not fit.
+   */
+  public static String inSuperblock(String prefix, String name) {
+    String full = prefix + ":" + name;
+    boolean fits = !prefix.isEmpty() && full.getBytes(StandardCharsets.UTF_8).length <= MAX_BYTES;
+    return fits ? full : name;
+  }
+}

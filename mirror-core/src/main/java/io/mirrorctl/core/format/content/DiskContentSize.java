@@ -1,0 +1,103 @@
+package io.mirrorctl.core.format.content;
+
+import static io.mirrorctl.core.block.SectorRange.SECTOR_BYTES;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.AlignedReader;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Comparator;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * The part of a device that its contents occupy, according to their own metadata. The recognized
+ * formats are ext2/3/4, XFS, Btrfs, LVM physical volumes, and MBR and GPT partition tables.
+ *
+ * @param kind a human-readable name for the contents
+ * @param sectors the end of the contents, in units of 512 bytes
+ */
+public record DiskContentSize(String kind, long sectors) {
+  private static final int MBR_START = 8;
+  private static final int MBR_LENGTH = 12;
+  private static final int GPT_TABLE_LBA = 72;
+  private static final int GPT_ENTRY_COUNT = 80;
+  private static final int GPT_ENTRY_SIZE = 84;
+  private static final int GPT_LAST_LBA = 40;
+  private static final int MIN_GPT_ENTRY_BYTES = 128;
+  private static final int MAX_GPT_TABLE_BYTES = 1 << 20;
+
+  /**
+   * Returns the extent of the device's contents, or empty if they are not recognized. Metadata that
+   * describes more than the whole device is treated as stale.
+   *
+   * @param sectorBytes the sector size that hosts see, which is the unit of an MBR
+   */
+  public static Optional<DiskContentSize> of(BlockDevice device, int sectorBytes)
+      throws IOException {
+    var reader = AlignedReader.ignoringBadSectors(device);
+
+    Stream.Builder<DiskContentSize> found = Stream.builder();
+    found.add(new DiskContentSize("file system or LVM volume", VolumeSize.read(reader)));
+    found.add(new DiskContentSize("last partition", mbrEnd(reader, sectorBytes)));
+    for (int block : PartitionTables.LOGICAL_BLOCKS) {
+      found.add(
+          new DiskContentSize(
+              "last partition (with room for the backup GPT)", gptEnd(reader, block)));
+    }
+    return found
+        .build()
+        .filter(extent -> extent.sectors > 0 && extent.sectors <= reader.deviceSectors())
+        .max(Comparator.comparingLong(DiskContentSize::sectors));
+  }
+
+  /**
+   * Returns the end of the last MBR partition in sectors, or 0 if there is none. Logical partitions
+   * need no check, because an extended partition contains them.
+   */
+  private static long mbrEnd(AlignedReader reader, int block) throws IOException {
+    ByteBuffer table = PartitionTables.mbr(reader);
+    if (!PartitionTables.isMbr(table)) {
+      return 0;
+    }
+    long end = 0;
+    for (int i = 0; i < PartitionTables.MBR_ENTRIES; i++) {
+      int type = PartitionTables.type(table, i);
+      if (type != 0 && type != PartitionTables.PROTECTIVE) {
+        int at = PartitionTables.entry(i);
+        end = Math.max(end, unsigned(table, at + MBR_START) + unsigned(table, at + MBR_LENGTH));
+      }
+    }
+    return end * (block / SECTOR_BYTES);
+  }
+
+  private static long gptEnd(AlignedReader reader, int block) throws IOException {
+    if (!PartitionTables.isGpt(reader, block)) {
+      return 0;
+    }
+    ByteBuffer header = PartitionTables.sector(reader, block / SECTOR_BYTES);
+    long tableLba = header.getLong(GPT_TABLE_LBA);
+    int entryBytes = header.getInt(GPT_ENTRY_SIZE);
+    long tableBytes = unsigned(header, GPT_ENTRY_COUNT) * entryBytes;
+    if (tableLba < 0
+        || tableLba > reader.deviceSectors()
+        || entryBytes < MIN_GPT_ENTRY_BYTES
+        || tableBytes > MAX_GPT_TABLE_BYTES) {
+      return 0;
+    }
+    ByteBuffer table = reader.read(tableLba * block, (int) tableBytes);
+    long end = 0;
+    for (int at = 0; at + entryBytes <= table.limit(); at += entryBytes) {
+      boolean hasType = table.getLong(at) != 0 || table.getLong(at + Long.BYTES) != 0;
+      if (hasType) {
+        end = Math.max(end, table.getLong(at + GPT_LAST_LBA) + 1);
+      }
+    }
+    long backupBlocks = Math.ceilDiv(tableBytes, block) + 1;
+    return end == 0 ? 0 : (end + backupBlocks) * (block / SECTOR_BYTES);
+  }
+
+  private static long unsigned(ByteBuffer bytes, int at) {
+    return Integer.toUnsignedLong(bytes.getInt(at));
+  }
+}

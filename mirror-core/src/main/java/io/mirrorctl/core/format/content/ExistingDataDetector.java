@@ -1,0 +1,141 @@
+package io.mirrorctl.core.format.content;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.BlankDiskScanner;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.SuperblockSearch;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * Detects existing data on a disk before the disk is made a member: an array, a file system, a
+ * volume, a partition table, a disk image, or any other non-blank content.
+ */
+public final class ExistingDataDetector {
+  private ExistingDataDetector() {}
+
+  /**
+   * Returns a human-readable description of the device's contents, or empty if nothing was found.
+   *
+   * @throws IOException if the device cannot be read
+   */
+  public static Optional<String> find(BlockDevice device) throws IOException {
+    var reader = new AlignedReader(device);
+    Optional<String> array = findArray(reader);
+    if (array.isEmpty()) {
+      return findOther(device, reader);
+    }
+    Optional<String> owner = DiskReuseDetector.find(device, MemberMetadata.read(device));
+    return owner.isPresent() ? owner.map(other -> other + ", and was " + array.get()) : array;
+  }
+
+  /**
+   * Describes the device's contents like {@link #find}, for a disk that may be a complete or partly
+   * initialized member of an array. The array itself is not reported, but any sign that the disk
+   * has since been reused is.
+   */
+  public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
+    var reader = new AlignedReader(device);
+    return findArray(reader).isPresent()
+        ? DiskReuseDetector.find(device, MemberMetadata.read(device))
+        : findOther(device, reader);
+  }
+
+  private static Optional<String> findOther(BlockDevice device, AlignedReader reader)
+      throws IOException {
+    List<DiskContentSignature> known = DiskContentSignature.find(reader, _ -> true);
+    if (!known.isEmpty()) {
+      return Optional.of(known.getFirst().what());
+    }
+    if (VolumeManagerLabels.zfsWritten(reader, UnusedMemberRanges.ofDisk(reader.deviceSectors()))
+        .isPresent()) {
+      return Optional.of(VolumeManagerLabels.ZFS);
+    }
+    Optional<String> partitions = PartitionTables.find(reader);
+    if (partitions.isPresent()) {
+      return partitions;
+    }
+    Optional<String> named = BlkidProbe.find(reader);
+    return named.isPresent() || wasMember(reader) ? named : findUnknown(device, reader);
+  }
+
+  private static Optional<String> findUnknown(BlockDevice device, AlignedReader reader)
+      throws IOException {
+    OptionalLong place = new BlankDiskScanner(device, reader).find(bootCode(reader));
+    return place.isPresent()
+        ? Optional.of("data of an unknown type, at byte " + place.getAsLong())
+        : Optional.empty();
+  }
+
+  /**
+   * Returns the size of the MBR at the start of the disk, or 0 if there is none. The caller has
+   * already found no partitions, so overwriting this MBR loses nothing.
+   */
+  private static int bootCode(AlignedReader reader) throws IOException {
+    return PartitionTables.isMbr(PartitionTables.mbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
+  }
+
+  /**
+   * Returns whether the disk is a former member whose superblock was deliberately zeroed, or was
+   * being prepared as a member. Such a disk has a bitmap after the superblock's location or, if the
+   * array had no bitmap, an empty bad-block log.
+   */
+  private static boolean wasMember(AlignedReader reader) throws IOException {
+    long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
+    int from = bootCode(reader);
+    int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
+    if (!BlankDiskScanner.isZero(reader.read(from, length))) {
+      // The start of the disk holds other data, which was written later or was never erased.
+      return false;
+    }
+    ByteBuffer bitmap = reader.read(start + SuperblockCodec.BLOCK_BYTES, SectorRange.SECTOR_BYTES);
+    if (bitmap.remaining() >= Integer.BYTES && bitmap.getInt(0) == BitmapHeaderCodec.MAGIC) {
+      return true;
+    }
+    for (long sector : MemberLayout.logsWithoutBitmap()) {
+      long log = sector * SectorRange.SECTOR_BYTES;
+      ByteBuffer around = reader.read(log - SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
+      if (BlankDiskScanner.isZero(around)
+          && BlankDiskScanner.isFilledWith(
+              (byte) 0xFF, reader.read(log, SuperblockCodec.BLOCK_BYTES))) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private static Optional<String> findArray(AlignedReader reader) throws IOException {
+    for (SuperblockReadResult read : SuperblockSearch.everywhere(reader)) {
+      Optional<String> array =
+          switch (read) {
+            case SuperblockReadResult.Valid(Superblock s) -> Optional.of(describe(s));
+            case SuperblockReadResult.Unsupported(Superblock s, String _) ->
+                Optional.of(describe(s));
+            case SuperblockReadResult.Corrupt _ -> Optional.of("a damaged md superblock");
+            case SuperblockReadResult.Absent _ -> Optional.empty();
+          };
+      if (array.isPresent()) {
+        return array;
+      }
+    }
+    return SuperblockSearch.findOld(reader).isPresent()
+        ? Optional.of("a member of an md array, metadata version 0.90")
+        : Optional.empty();
+  }
+
+  /** Names the array in a superblock, for messages. */
+  public static String describe(Superblock s) {
+    return "a member of md array %s \"%s\"".formatted(MdUuid.format(s.setUuid()), s.setName());
+  }
+}

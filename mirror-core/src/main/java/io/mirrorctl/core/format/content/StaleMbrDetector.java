@@ -1,0 +1,177 @@
+package io.mirrorctl.core.format.content;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.PartialDiskImage;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Instant;
+import java.util.List;
+
+/**
+ * Decides whether an MBR was on a disk before the disk became a member, from the contents at the
+ * start of its partitions. The MBR is obsolete if none of its partitions can have been used since
+ * the disk joined the array. A partition counts as unused if it has no recognized contents, a file
+ * system that is older than the array, or a file system that was created inside the array. Contents
+ * without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer.
+ * {@link UnrecognizedPartitionData} evaluates unrecognized data.
+ *
+ * <p>A partition often has the same start and length as the array's data. A file system in such a
+ * partition belongs to the array in only two cases. In the first case, the array was updated after
+ * the file system was created, which rules out a partition that was created later. In the second
+ * case, the file system is too large for the partition.
+ *
+ * <p>On most disks of Linux arrays, a partition begins well before the array's data. If the
+ * beginning of such a partition is blank, the partition has not been used, and the data that
+ * follows belongs to the array.
+ */
+final class StaleMbrDetector {
+  /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
+  private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
+
+  /**
+   * The size, in sectors, of the area at the start of a partition in which every format writes
+   * something.
+   */
+  private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
+
+  private final Superblock member;
+  private final long created;
+  private final long updated;
+  private final boolean clocksWereRight;
+
+  StaleMbrDetector(Superblock member, Instant now) {
+    this.member = member;
+    this.created = member.ctimeInstant().getEpochSecond();
+    this.updated = member.utimeInstant().getEpochSecond();
+    this.clocksWereRight =
+        FIRST_TIME <= created && created <= updated && updated <= now.getEpochSecond();
+  }
+
+  /** Returns whether the partition table on the disk is older than the array. */
+  boolean predatesArray(AlignedReader disk) throws IOException {
+    for (SectorRange partition : MbrPartitions.list(disk)) {
+      if (mayBeInUse(partition, disk.within(partition))) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns the partitions that contain data of unknown kind and age. */
+  ImmutableList<SectorRange> unnamed(AlignedReader disk) throws IOException {
+    var unnamed = ImmutableList.<SectorRange>builder();
+    for (SectorRange place : MbrPartitions.list(disk)) {
+      AlignedReader partition = disk.within(place);
+      if (!isUnused(place, partition)
+          && DiskContentSignature.find(partition, _ -> true).isEmpty()
+          && !mayBeInUse(place, partition)) {
+        unnamed.add(place);
+      }
+    }
+    return unnamed.build();
+  }
+
+  /**
+   * Returns whether a partition is blank at both ends, or at its beginning if the array's data
+   * starts later.
+   */
+  private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
+    long ownSectors = member.dataOffset() - place.start();
+    return UnusedMemberRanges.ofDisk(partition.deviceSectors()).isBlank(partition)
+        || (ownSectors >= MIN_HEAD_SECTORS
+            && UnusedMemberRanges.ofDisk(Math.min(ownSectors, partition.deviceSectors()))
+                .isBlank(partition));
+  }
+
+  private boolean mayBeInUse(SectorRange place, AlignedReader partition) throws IOException {
+    if (isUnused(place, partition)) {
+      return false;
+    }
+    List<DiskContentSignature> known = DiskContentSignature.find(partition, _ -> true);
+    long size = known.size() == 1 ? VolumeSize.read(partition) : 0;
+    boolean fillsArray = place.start() == member.dataOffset() && fillsArray(size);
+    if (fillsArray && size > place.length()) {
+      return false; // The file system cannot have been created in this partition.
+    }
+    if (!known.stream().allMatch(DiskContentSignature::isExt)
+        || VolumeManagerLabels.zfsWritten(
+                partition, UnusedMemberRanges.ofDisk(partition.deviceSectors()))
+            .isPresent()
+        || BlkidProbe.findBesideExt(partition).isPresent()) {
+      return true;
+    }
+    if (known.isEmpty()) {
+      // Without libblkid, the built-in signature table may have missed a known format.
+      return !PartialDiskImage.isSupported();
+    }
+    FileSystemAge found = FileSystemAge.read(partition);
+    return !clocksWereRight
+        || found.made() < FIRST_TIME
+        || found.written() < found.made()
+        || !(isOlder(found) || (fillsArray && belongsToArray(found)));
+  }
+
+  /** Returns whether the file system has not been used since the array was created. */
+  private boolean isOlder(FileSystemAge found) {
+    return found.made() < created && found.written() <= created;
+  }
+
+  /**
+   * Returns whether the file system can only have been used through the array. The file system may
+   * have been written after the array's last update if both were in use until a crash. Such a file
+   * system is still marked as mounted, whereas a user who mounted the partition to rescue the data
+   * would have unmounted it.
+   */
+  private boolean belongsToArray(FileSystemAge found) {
+    boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);
+    return found.made() < updated
+        && (found.written() <= updated || (!stopped && found.inUse() && found.made() >= created));
+  }
+
+  private boolean fillsArray(long size) {
+    long left = member.dataSize() - size;
+    return left >= 0 && left <= member.dataSize() / 16;
+  }
+
+  /**
+   * The timestamps and state that an ext2, ext3 or ext4 file system records.
+   *
+   * @param made the creation time in seconds since 1970; 0 if it is not recorded
+   * @param written the time of the last mount or write, in the same format
+   * @param inUse whether the file system was mounted and never unmounted
+   */
+  record FileSystemAge(long made, long written, boolean inUse) {
+    private static final int SUPERBLOCK = 1024;
+    private static final int MOUNTED = 0x2C;
+    private static final int WRITTEN = 0x30;
+    private static final int STATE = 0x3A;
+    private static final int INCOMPATIBLE = 0x60;
+    private static final int MADE = 0x108;
+    private static final int WRITTEN_HIGH = 0x274;
+    private static final int MOUNTED_HIGH = 0x275;
+    private static final int MADE_HIGH = 0x276;
+
+    private static final int UNMOUNTED = 1;
+    private static final int RECOVER = 0x4;
+
+    /** Reads the timestamps of the file system on a device. */
+    static FileSystemAge read(AlignedReader reader) throws IOException {
+      ByteBuffer b = reader.read(SUPERBLOCK, SUPERBLOCK);
+      if (b.remaining() < SUPERBLOCK) {
+        return new FileSystemAge(0, 0, false);
+      }
+      return new FileSystemAge(
+          time(b, MADE, MADE_HIGH),
+          Math.max(time(b, WRITTEN, WRITTEN_HIGH), time(b, MOUNTED, MOUNTED_HIGH)),
+          (b.getInt(INCOMPATIBLE) & RECOVER) != 0 || (b.getShort(STATE) & UNMOUNTED) == 0);
+    }
+
+    private static long time(ByteBuffer b, int low, int high) {
+      return Integer.toUnsignedLong(b.getInt(low)) | (long) Byte.toUnsignedInt(b.get(high)) << 32;
+    }
+  }
+}

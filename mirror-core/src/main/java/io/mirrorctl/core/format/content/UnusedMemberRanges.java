@@ -1,0 +1,154 @@
+package io.mirrorctl.core.format.content;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.PartialDiskImage;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.ArrayNoteArea;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.BlankDiskScanner;
+import io.mirrorctl.core.format.DamageRecordArea;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockErasure;
+import io.mirrorctl.core.format.SuperblockRules;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * The ranges near both ends of a disk in which a member stores neither metadata nor data. Any other
+ * software that reused the disk would have left its signature in these ranges.
+ *
+ * @param ranges the ranges in their order on the disk
+ */
+record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
+  private static final long HEAD_SECTORS = ((4 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
+  private static final long TAIL_SECTORS = (2 << 20) / SectorRange.SECTOR_BYTES;
+  private static final int STEP_SECTORS = (512 << 10) / SectorRange.SECTOR_BYTES;
+
+  /** Returns the complete ranges at both ends of a disk that is not a member. */
+  static UnusedMemberRanges ofDisk(long deviceSectors) {
+    return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
+  }
+
+  /** Returns the ranges of a disk that is about to become a member, before anything is written. */
+  static UnusedMemberRanges before(long dataOffset, long deviceSectors) {
+    return nearEnds(
+        List.of(
+            new SectorRange(0, Superblock.SUPER_OFFSET),
+            new SectorRange(afterSuperblock(), Math.max(afterSuperblock(), dataOffset))),
+        deviceSectors);
+  }
+
+  static UnusedMemberRanges of(MemberMetadata metadata, Superblock member) {
+    long sectors = metadata.deviceSectors();
+    List<SectorRange> free = new ArrayList<>(before(member.dataOffset(), sectors).ranges());
+    long end = Math.min(sectors, member.dataOffset() + member.dataSize());
+    free.addAll(nearEnds(List.of(new SectorRange(Math.max(0, end), sectors)), sectors).ranges());
+    List<SectorRange> used = new ArrayList<>();
+    metadata.bitmapArea().ifPresent(area -> used.add(area.range()));
+    metadata.claimArea().ifPresent(area -> used.add(area.range()));
+    if (metadata.bitmapKind() != BitmapKind.NONE && metadata.bitmapArea().isEmpty()) {
+      // The bitmap's location is unknown, so the whole range between the superblock and the data
+      // counts as used.
+      used.add(new SectorRange(afterSuperblock(), member.dataOffset()));
+    }
+    long log = member.superOffset() + member.bblogOffset();
+    if (member.bblogSize() > 0 && log >= 0) {
+      used.add(SectorRange.ofLength(log, member.bblogSize()));
+    }
+    DamageRecordArea.of(member, used).ifPresent(damage -> used.add(damage.range()));
+    ArrayNoteArea.of(member, used).ifPresent(notes -> used.add(notes.range()));
+    for (SectorRange taken : used) {
+      free = without(free, taken);
+    }
+    return new UnusedMemberRanges(ImmutableList.copyOf(free));
+  }
+
+  private static long afterSuperblock() {
+    return Superblock.SUPER_OFFSET + SuperblockRules.BLOCK_SECTORS;
+  }
+
+  private static UnusedMemberRanges nearEnds(List<SectorRange> ranges, long deviceSectors) {
+    long end = Math.max(0, deviceSectors);
+    long head = Math.min(HEAD_SECTORS, end);
+    long tail = Math.max(head, end - TAIL_SECTORS);
+    return new UnusedMemberRanges(
+        ranges.stream()
+            .flatMap(range ->
+                List.of(
+                    range.intersection(new SectorRange(0, head)),
+                    range.intersection(new SectorRange(tail, end)))
+                    .stream())
+            .filter(range -> !range.isEmpty())
+            .collect(ImmutableList.toImmutableList()));
+  }
+
+  private static List<SectorRange> without(List<SectorRange> ranges, SectorRange taken) {
+    List<SectorRange> left = new ArrayList<>();
+    for (SectorRange range : ranges) {
+      if (range.overlaps(taken)) {
+        left.add(new SectorRange(range.start(), Math.max(range.start(), taken.start())));
+        left.add(new SectorRange(Math.min(range.end(), taken.end()), range.end()));
+      } else {
+        left.add(range);
+      }
+    }
+    left.removeIf(SectorRange::isEmpty);
+    return left;
+  }
+
+  boolean contains(SectorRange range) {
+    return ranges.stream().anyMatch(free -> free.contains(range));
+  }
+
+  /** Returns whether the ranges contain only zeroes, as they do on most members. */
+  boolean isBlank(AlignedReader reader) throws IOException {
+    for (SectorRange range : steps()) {
+      if (!BlankDiskScanner.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns a partial disk image that contains only these ranges. */
+  PartialDiskImage toPartialImage(AlignedReader reader) throws IOException {
+    var sketch = new PartialDiskImage(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
+    try {
+      for (SectorRange range : steps()) {
+        ByteBuffer bytes = reader.read(range.startBytes(), (int) range.lengthBytes());
+        if (!BlankDiskScanner.isZero(bytes)) {
+          sketch.add(range.startBytes(), bytes);
+        }
+      }
+      return sketch;
+    } catch (IOException | RuntimeException | Error e) {
+      sketch.close();
+      throw e;
+    }
+  }
+
+  /** Zeroes the ranges, so that no signature is found there any more. Does not flush. */
+  void clear(BlockDevice device) throws IOException {
+    var reader = AlignedReader.ignoringBadSectors(device);
+    for (SectorRange range : steps()) {
+      if (!BlankDiskScanner.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
+        SuperblockErasure.erase(device, range);
+      }
+    }
+  }
+
+  private ImmutableList<SectorRange> steps() {
+    var steps = ImmutableList.<SectorRange>builder();
+    for (SectorRange range : ranges) {
+      for (long at = range.start(); at < range.end(); at += STEP_SECTORS) {
+        steps.add(new SectorRange(at, Math.min(range.end(), at + STEP_SECTORS)));
+      }
+    }
+    return steps.build();
+  }
+}

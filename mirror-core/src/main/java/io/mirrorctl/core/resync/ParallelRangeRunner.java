@@ -1,0 +1,48 @@
+package io.mirrorctl.core.resync;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+
+/** A helper that runs a task on several sector ranges in parallel. */
+final class ParallelRangeRunner {
+  private ParallelRangeRunner() {}
+
+  /** A task that processes one range. */
+  interface RangeTask<T> {
+    T on(SectorRange range) throws IOException;
+  }
+
+  /**
+   * Runs the task on all ranges, and returns the results in the order of the ranges. If any task
+   * fails, throws the first error after all tasks have finished.
+   */
+  static <T> List<T> runAll(List<SectorRange> ranges, RangeTask<T> task, Env env)
+      throws IOException {
+    List<CompletableFuture<T>> running = new ArrayList<>();
+    for (SectorRange range : ranges) {
+      running.add(Await.start(env.ioOrHere(), () -> task.on(range)));
+    }
+    List<T> results = new ArrayList<>();
+    CompletionException first = null;
+    for (CompletableFuture<T> each : running) {
+      try {
+        results.add(each.join());
+      } catch (CompletionException e) {
+        first = first == null ? e : first;
+      }
+    }
+    if (first == null) {
+      return results;
+    }
+    if (first.getCause() instanceof IOException cause) {
+      throw cause;
+    }
+    throw first;
+  }
+}

@@ -1,0 +1,243 @@
+package io.mirrorctl.core.resync;
+
+import io.mirrorctl.core.array.ClusterPort.Permit;
+import io.mirrorctl.core.array.ClusterPort.Window;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The announcer of one action's resync windows. Other nodes do not write in the window that the
+ * action is copying. The next window is announced to those nodes while the current window is being
+ * copied (decision 9).
+ *
+ * <p>Contract: between {@link #enter} and the next call, no other node writes in the returned
+ * ranges. This guarantee does not depend on the content or the success of an advance announcement.
+ * An advance announcement is a background task that starts when a window is entered. Every later
+ * announcement waits for that task, so at most one announcement is in flight.
+ *
+ * <p>Threading: confined to one thread.
+ */
+sealed interface ResyncWindowAnnouncer {
+
+  /** The ranges that will be copied, as far as they are currently known. */
+  @FunctionalInterface
+  interface Lookahead {
+    /**
+     * Returns the first contiguous range at or after {@code from}, of at most about the given
+     * length.
+     */
+    Optional<SectorRange> ahead(long from, long sectors);
+  }
+
+  /**
+   * Waits until no other node writes in the first of the given ranges.
+   *
+   * @param batch the ranges to copy next, in ascending order
+   * @return the leading ranges of the batch that may be copied now
+   */
+  List<SectorRange> enter(List<SectorRange> batch) throws IOException;
+
+  /**
+   * Prepares for the pause that the rate limiter requires before the data at {@code position} is
+   * copied, and returns how long to pause. The window is released before a pause, so that no node
+   * waits for a window in which nothing is being copied.
+   */
+  long prepareToPause(long nanos, long position) throws IOException;
+
+  /** Releases the windows, because copying has ended or is suspended. */
+  void leave() throws IOException;
+
+  /** The implementation for an array that one node uses exclusively. */
+  record None() implements ResyncWindowAnnouncer {
+    @Override
+    public List<SectorRange> enter(List<SectorRange> batch) {
+      return batch;
+    }
+
+    @Override
+    public long prepareToPause(long nanos, long position) {
+      return nanos;
+    }
+
+    @Override
+    public void leave() {}
+  }
+
+  /** The implementation for an array that other nodes use too. */
+  final class Announced implements ResyncWindowAnnouncer {
+    /**
+     * The minimum length of a throttling pause. Shorter pauses are skipped, because each pause
+     * costs an extra announcement.
+     */
+    static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
+
+    private final Permit permit;
+    private final Lookahead course;
+    private final Env env;
+    private final ResyncWindowSizer size = new ResyncWindowSizer();
+
+    /** The windows that were last announced to other nodes, or are being announced. */
+    private List<Window> announced = List.of();
+
+    /** The windows that all nodes have acknowledged. */
+    private List<Window> acknowledged = List.of();
+
+    /** The window that is being copied, which is one of the acknowledged windows. */
+    private Optional<Window> current = Optional.empty();
+
+    private long enteredAt;
+    private long copied;
+
+    /** Whether windows follow each other without a pause. */
+    private boolean consecutive = true;
+
+    /**
+     * The announcement in flight, whose result is its duration in nanoseconds; null if there is
+     * none.
+     */
+    private CompletableFuture<Long> announcing;
+
+    Announced(Permit permit, Lookahead course, Env env) {
+      this.permit = permit;
+      this.course = course;
+      this.env = env;
+    }
+
+    @Override
+    public List<SectorRange> enter(List<SectorRange> batch) throws IOException {
+      SectorRange first = batch.getFirst();
+      if (!isCurrent(first) || env.ticker().read() - enteredAt > ResyncWindowSizer.BOUND_NANOS) {
+        move(batch);
+      }
+      Window window = current.orElseThrow();
+      List<SectorRange> inside = batch.stream().takeWhile(window::holds).toList();
+      copied += SyncThread.sectors(inside);
+      return inside;
+    }
+
+    private boolean isCurrent(SectorRange range) {
+      return current.filter(window -> window.holds(range)).isPresent();
+    }
+
+    private void move(List<SectorRange> batch) throws IOException {
+      SectorRange first = batch.getFirst();
+      boolean follows = current.isPresent();
+      boolean late = isCurrent(first);
+      endCurrent();
+      awaitAnnounced();
+      Optional<Window> ahead =
+          acknowledged.stream().filter(window -> !late && window.holds(first)).findFirst();
+      if (ahead.isPresent()) {
+        current = ahead;
+      } else {
+        Window next =
+            plan(first.start())
+                .filter(window -> window.holds(first))
+                .orElseGet(() -> Window.of(new SectorRange(first.start(), batch.getLast().end())));
+        announce(List.of(next));
+        awaitAnnounced();
+        current = Optional.of(next);
+      }
+      consecutive |= follows;
+      enteredAt = env.ticker().read();
+      announceAhead();
+    }
+
+    /** Announces the next window in advance, and releases the previously copied window. */
+    private void announceAhead() {
+      Window window = current.orElseThrow();
+      List<Window> windows = new ArrayList<>(List.of(window));
+      if (consecutive) {
+        plan(window.range().end()).ifPresent(windows::add);
+      }
+      if (!windows.equals(announced)) {
+        announce(windows);
+      }
+    }
+
+    private Optional<Window> plan(long from) {
+      List<SectorRange> parts = new ArrayList<>();
+      long at = from;
+      long end = Long.MAX_VALUE;
+      long left = Math.min(size.sectors(), permit.windowSectors());
+      while (left > 0 && at < end) {
+        Optional<SectorRange> next = course.ahead(at, left);
+        if (next.isEmpty() || next.get().start() >= end) {
+          break;
+        }
+        if (parts.isEmpty()) {
+          end = next.get().start() + permit.windowSectors();
+        }
+        boolean adjoins = !parts.isEmpty() && parts.getLast().end() == next.get().start();
+        long start = adjoins ? parts.removeLast().start() : next.get().start();
+        parts.add(new SectorRange(start, next.get().end()));
+        left -= next.get().length();
+        at = next.get().end();
+      }
+      return parts.isEmpty() ? Optional.empty() : Optional.of(new Window(parts));
+    }
+
+    private void announce(List<Window> windows) {
+      announced = List.copyOf(windows);
+      acknowledged = List.of();
+      announcing =
+          Await.start(
+              env.ioOrHere(),
+              () -> {
+                long begun = env.ticker().read();
+                permit.announce(windows);
+                return env.ticker().read() - begun;
+              });
+    }
+
+    private void awaitAnnounced() throws IOException {
+      CompletableFuture<Long> last = announcing;
+      announcing = null;
+      if (last == null) {
+        return;
+      }
+      size.announced(Await.joined(last));
+      acknowledged = announced;
+    }
+
+    private void endCurrent() {
+      if (current.isPresent()) {
+        size.copied(copied, env.ticker().read() - enteredAt);
+      }
+      current = Optional.empty();
+      copied = 0;
+    }
+
+    @Override
+    public long prepareToPause(long nanos, long position) throws IOException {
+      if (nanos < MIN_PAUSE_NANOS
+          || course.ahead(position, 1).filter(this::isCurrent).isPresent()) {
+        return 0; // The rate limiter adds the skipped time to a later pause.
+      }
+      leave();
+      return nanos;
+    }
+
+    @Override
+    public void leave() throws IOException {
+      endCurrent();
+      consecutive = false;
+      try {
+        awaitAnnounced();
+      } finally {
+        if (!announced.isEmpty()) {
+          announced = List.of();
+          acknowledged = List.of();
+          permit.announce(List.of());
+        }
+      }
+    }
+  }
+}

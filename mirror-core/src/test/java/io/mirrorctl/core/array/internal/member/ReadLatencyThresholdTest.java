@@ -1,0 +1,40 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.internal.member.DiskWatchdog.ReadTimes;
+import java.util.SplittableRandom;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Test;
+
+class ReadLatencyThresholdTest {
+  private static final long MILLI = TimeUnit.MILLISECONDS.toNanos(1);
+  private final ReadTimes times = new ReadTimes();
+
+  private void reads(long shortest, long longest) {
+    var random = new SplittableRandom(1);
+    for (int i = 0; i < 20_000; i++) {
+      times.took(random.nextLong(shortest, longest));
+    }
+  }
+
+  @Test
+  void theLatenessThresholdFollowsTheUsualLatency() {
+    reads(20 * MILLI, 100 * MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(600 * MILLI, 1000 * MILLI);
+  }
+
+  @Test
+  void aBriefDelayOfAFastDiskIsNotLateAndTheWaitForASlowDiskIsBounded() {
+    reads(MILLI / 100, MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(190 * MILLI, 200 * MILLI);
+    reads(1000 * MILLI, 9000 * MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(1900 * MILLI, 2000 * MILLI);
+  }
+
+  @Test
+  void aLongReadHasMoreTime() {
+    assertThat(times.lateThresholdNanos(32 << 20))
+        .isGreaterThan(times.lateThresholdNanos(0) + 8000 * MILLI);
+  }
+}

@@ -1,0 +1,120 @@
+package io.mirrorctl.core.array.internal.ownership;
+
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.LIVING;
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.NOTHING;
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.SILENT;
+import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.ClaimState.UNKNOWN;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.format.ArrayOwnerIdentity;
+import io.mirrorctl.core.format.OwnershipClaimBlock;
+import io.mirrorctl.core.format.OwnershipClaimBlock.State;
+import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import java.util.List;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+
+class OwnerLivenessMonitorTest {
+  private static final UUID ARRAY = new UUID(1, 1);
+  private static final UUID MEMBER = new UUID(2, 1);
+  private static final ArrayOwnerIdentity OWN =
+      ArrayOwnerIdentity.ofCluster(new UUID(3, 1), "c", "n1", 1);
+  private static final ArrayOwnerIdentity OTHER =
+      ArrayOwnerIdentity.ofCluster(new UUID(3, 2), "c", "n1", 1);
+
+  private long now = 5;
+  private final OwnerLivenessMonitor watch = new OwnerLivenessMonitor(ARRAY, OWN, () -> now);
+
+  private static OwnershipClaimReadResult held(UUID array, ArrayOwnerIdentity owner, long counter) {
+    return new OwnershipClaimReadResult.Valid(
+        new OwnershipClaimBlock(array, 0, owner, State.HELD, 1, 2000, counter, 0));
+  }
+
+  private OwnerLivenessMonitor.ClaimState look(OwnershipClaimReadResult read) {
+    return watch.observe(MEMBER, now, List.of(read)).getFirst();
+  }
+
+  @Test
+  void aBlockThatChangesBelongsToALiveNode() {
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    now += 1500;
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    now += 1000;
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+  }
+
+  @Test
+  void aBlockThatIsUnchangedForThreeOfItsIntervalsIsSilent() {
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    for (int seconds = 0; seconds < 7; seconds++) {
+      now += 1000;
+      assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    }
+    now += 1;
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(SILENT);
+    assertThat(look(held(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVING);
+  }
+
+  /** The disk may have been just as slow to respond to the owner. */
+  @Test
+  void anOwnerWhoseBlockWasSlowToReadMayBeAlive() {
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    long asked = now;
+    now += 60_000;
+    assertThat(watch.observe(MEMBER, asked, List.of(held(ARRAY, OTHER, 1))))
+        .containsExactly(UNKNOWN);
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+  }
+
+  /** The storage stalled for both hosts and resumes this host's I/O first. */
+  @Test
+  void anOwnerThatWasNotPolledForALongTimeMayBeAlive() {
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    now += 60_000;
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    now += 2000;
+    assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
+    assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
+  }
+
+  @Test
+  void claimsOfTheSameEnsembleAreAccepted() {
+    ArrayOwnerIdentity neighbour = ArrayOwnerIdentity.ofCluster(OWN.ensemble(), "c", "n2", 7);
+    assertThat(look(held(ARRAY, neighbour, 1))).isEqualTo(NOTHING);
+    assertThat(look(held(ARRAY, neighbour, 2))).isEqualTo(NOTHING);
+    assertThat(watch.isHeldByOwn(held(ARRAY, neighbour, 1))).isTrue();
+    assertThat(watch.isHeldByOwn(held(ARRAY, OTHER, 1))).isFalse();
+  }
+
+  @Test
+  void releasedClaimsAndClaimsOfAnEarlierArrayOnTheDiskAreIgnored() {
+    var released =
+        new OwnershipClaimReadResult.Valid(
+            new OwnershipClaimBlock(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
+    assertThat(look(released)).isEqualTo(NOTHING);
+    assertThat(watch.isForeign(released)).as("but they show who was here last").isTrue();
+    assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NOTHING);
+    assertThat(look(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NOTHING);
+    assertThat(look(new OwnershipClaimReadResult.Absent())).isEqualTo(NOTHING);
+  }
+
+  @Test
+  void aClaimWrittenByALaterReleaseIsForeign() {
+    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 77))).isEqualTo(UNKNOWN);
+    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVING);
+    for (int looks = 0; looks < 3; looks++) {
+      now += 10_000;
+      assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(UNKNOWN);
+    }
+    now += 1001;
+    assertThat(look(new OwnershipClaimReadResult.Unsupported(2, 78))).isEqualTo(SILENT);
+  }
+
+  @Test
+  void slotsAndMembersAreDistinguished() {
+    List<OwnershipClaimReadResult> both = List.of(held(ARRAY, OTHER, 1), held(ARRAY, OTHER, 2));
+    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(watch.observe(new UUID(2, 2), now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+  }
+}

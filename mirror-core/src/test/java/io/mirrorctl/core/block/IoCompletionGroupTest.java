@@ -1,0 +1,26 @@
+package io.mirrorctl.core.block;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.util.ArrayList;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+
+class IoCompletionGroupTest {
+  private final List<String> told = new ArrayList<>();
+
+  /**
+   * Otherwise, the thread that reports completions would die, and no later request would complete.
+   */
+  @Test
+  void aTaskThatThrowsDoesNotStopOtherTasks() {
+    IoCompletionGroup.of(() -> {
+      IoCompletionGroup.afterwards(() -> {
+        throw new IllegalStateException("planted");
+      });
+      IoCompletionGroup.afterwards(() -> told.add("other"));
+    });
+    IoCompletionGroup.of(() -> IoCompletionGroup.afterwards(() -> told.add("next")));
+    assertThat(told).containsExactly("other", "next");
+  }
+}

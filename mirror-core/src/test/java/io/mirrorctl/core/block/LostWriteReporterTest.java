@@ -1,0 +1,58 @@
+package io.mirrorctl.core.block;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
+import java.io.IOException;
+import org.junit.jupiter.api.Test;
+
+class LostWriteReporterTest {
+  private final SimDisk disk = new SimDisk("disk", 4096);
+  private final LostWriteReporter user = new LostWriteReporter(disk);
+
+  private void failsToFlush(LostWriteReporter by, IoFailure failure) {
+    assertThatThrownBy(by::flush).hasFieldOrPropertyWithValue("failure", failure);
+  }
+
+  private void loseWrites(IoFailure told) {
+    disk.inject(SimFault.flushes(told));
+    assertThatThrownBy(disk::flush).isInstanceOf(IOException.class);
+    disk.heal();
+  }
+
+  @Test
+  void everyFlushInFlightReportsALoss() throws IOException {
+    disk.hook(_ -> {
+      disk.hook(_ -> {});
+      loseWrites(IoFailure.OTHER);
+      failsToFlush(user, IoFailure.VOLATILE_LOSS);
+    });
+    failsToFlush(user, IoFailure.VOLATILE_LOSS);
+    user.flush();
+  }
+
+  @Test
+  void aFlushThatFailsForAnotherReasonIsNoLoss() throws IOException {
+    var other = new LostWriteReporter(disk);
+    disk.hook(_ -> {
+      throw new DeviceException(IoFailure.OTHER, "planted");
+    });
+    failsToFlush(user, IoFailure.OTHER);
+    disk.hook(_ -> {});
+    other.flush();
+    user.flush();
+  }
+
+  /** If a caller must repeat its flush, the next flush reports the loss. */
+  @Test
+  void aLossDoesNotCountAsReportedByAFlushThatIsRepeated() throws IOException {
+    disk.inject(SimFault.flushes(IoFailure.BUSY));
+    failsToFlush(user, IoFailure.BUSY);
+    disk.heal();
+    failsToFlush(user, IoFailure.VOLATILE_LOSS);
+    assertThat(user.reportedLosses()).isEqualTo(1);
+    user.flush();
+  }
+}

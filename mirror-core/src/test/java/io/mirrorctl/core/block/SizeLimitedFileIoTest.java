@@ -1,0 +1,55 @@
+package io.mirrorctl.core.block;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class SizeLimitedFileIoTest {
+  @TempDir private Path directory;
+
+  @Test
+  void aFileIsReplacedAsAWhole() throws IOException {
+    Path file = directory.resolve("state");
+    SizeLimitedFileIo.replace(file, "a long text".getBytes(UTF_8));
+    SizeLimitedFileIo.replace(file, "short".getBytes(UTF_8));
+
+    assertThat(SizeLimitedFileIo.readText(file)).isEqualTo("short");
+    assertThat(directory.toFile().list()).containsExactly("state");
+  }
+
+  @Test
+  void aFailedWriteLeavesTheOldContent() throws IOException {
+    Path file = directory.resolve("state");
+    SizeLimitedFileIo.replace(file, "old".getBytes(UTF_8));
+    Files.createDirectories(directory.resolve("state.new").resolve("in the way"));
+
+    assertThatThrownBy(() -> SizeLimitedFileIo.replace(file, "new".getBytes(UTF_8)))
+        .isInstanceOf(IOException.class);
+    assertThat(SizeLimitedFileIo.readText(file)).isEqualTo("old");
+  }
+
+  @Test
+  void aLineIsTheSameWhateverEditorSavedIt() {
+    assertThat(List.of("se cret", "se cret\n", "se cret\r\n", "\uFEFFse cret\r\n\r\n"))
+        .extracting(SizeLimitedFileIo::onlyLine)
+        .containsOnly("se cret");
+    assertThat(SizeLimitedFileIo.onlyLine("two\nlines\n")).isEqualTo("two\nlines");
+  }
+
+  @Test
+  void aFileThatIsNotThereIsDeletedAlready() throws IOException {
+    Path file = directory.resolve("state");
+    SizeLimitedFileIo.delete(file);
+    SizeLimitedFileIo.replace(file, new byte[1]);
+    SizeLimitedFileIo.delete(file);
+
+    assertThat(file).doesNotExist();
+  }
+}

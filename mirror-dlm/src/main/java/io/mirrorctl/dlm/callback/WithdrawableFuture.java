@@ -1,0 +1,91 @@
+package io.mirrorctl.dlm.callback;
+
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A future that is handed to an application. Either the lock manager delivers the result, or the
+ * application abandons the future and the request is withdrawn, but never both.
+ *
+ * <p>The withdrawal starts before the future completes, so a dependent stage can neither delay the
+ * withdrawal nor submit a new request ahead of it.
+ */
+final class WithdrawableFuture<T> extends CompletableFuture<T> {
+  private final Callbacks callbacks;
+  private final Runnable withdraw;
+  private final AtomicBoolean decided = new AtomicBoolean();
+
+  WithdrawableFuture(Callbacks callbacks, Runnable withdraw) {
+    this.callbacks = callbacks;
+    this.withdraw = withdraw;
+  }
+
+  void deliver(T value, @Nullable Throwable failure) {
+    if (decided.compareAndSet(false, true)) {
+      boolean delivered =
+          failure == null ? super.complete(value) : super.completeExceptionally(failure);
+      if (!delivered) {
+        withdraw.run(); // Methods such as completeAsync bypass the overrides below.
+      }
+    }
+  }
+
+  private boolean abandon() {
+    boolean first = decided.compareAndSet(false, true);
+    if (first) {
+      withdraw.run();
+    }
+    return first;
+  }
+
+  @Override
+  public boolean complete(T value) {
+    return abandon() && super.complete(value);
+  }
+
+  @Override
+  public boolean completeExceptionally(Throwable failure) {
+    Objects.requireNonNull(failure);
+    return abandon() && super.completeExceptionally(failure);
+  }
+
+  @Override
+  public boolean cancel(boolean mayInterrupt) {
+    return abandon() ? super.cancel(mayInterrupt) : isCancelled();
+  }
+
+  @Override
+  public <U> CompletableFuture<U> newIncompleteFuture() {
+    return new WithdrawableFuture<>(callbacks, () -> {});
+  }
+
+  @Override
+  public T join() {
+    beforeWaiting();
+    return super.join();
+  }
+
+  @Override
+  public T get() throws InterruptedException, ExecutionException {
+    beforeWaiting();
+    return super.get();
+  }
+
+  @Override
+  public T get(long timeout, TimeUnit unit)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    beforeWaiting();
+    return super.get(timeout, unit);
+  }
+
+  private void beforeWaiting() {
+    if (!isDone()) {
+      callbacks.beforeWaiting();
+    }
+  }
+}

@@ -1,0 +1,306 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
+import io.mirrorctl.dlm.lock.LockMode;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
+
+/**
+ * The block device through which clients access a clustered array. The device stops accepting
+ * requests before the array stops. This order avoids a deadlock in which a client request waits for
+ * another node while that node waits for this one.
+ */
+final class ClusterArrayDevice implements BlockDevice {
+  private final BlockDevice device;
+  private final Optional<ClusterRangeLockManager> ranges;
+  private final Supplier<CompletableFuture<Outlook>> outlook;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition ended = lock.newCondition();
+  private int inFlight;
+
+  /** The reason why requests fail. The reason is set once, under the lock. */
+  private volatile Optional<String> closed = Optional.empty();
+
+  /**
+   * Creates the device.
+   *
+   * @param ranges serializes requests with those of other nodes
+   * @param outlook determines where and when a request that has failed here can be retried
+   */
+  ClusterArrayDevice(
+      BlockDevice device,
+      Optional<ClusterRangeLockManager> ranges,
+      Supplier<CompletableFuture<Outlook>> outlook) {
+    this.device = device;
+    this.ranges = ranges;
+    this.outlook = outlook;
+  }
+
+  private interface Request<T> {
+    T run() throws IOException;
+  }
+
+  private void ordered(
+      LockMode mode, long offset, long length, ClusterRangeLockManager.Request request)
+      throws IOException {
+    if (ranges.isPresent()) {
+      counted(() -> ranges.get().ordered(mode, offset, length, request));
+    } else {
+      counted(request);
+    }
+  }
+
+  private void counted(ClusterRangeLockManager.Request request) throws IOException {
+    Void _ =
+        runRequest(
+            () -> {
+              request.run();
+              return null;
+            },
+            false);
+  }
+
+  private <T> T runRequest(Request<T> request, boolean flushes) throws IOException {
+    if (!begin()) {
+      throw new DeviceException(IoFailure.CLOSED, name() + " " + closed.orElseThrow());
+    }
+    IOException failure;
+    try {
+      return request.run();
+    } catch (IOException e) {
+      failure = e;
+    } finally {
+      end();
+    }
+    Outlook found = Await.done(outlookOf(failure), "determining why a request has failed");
+    throw found == Outlook.NOBODY ? failure : clientException(failure, found, flushes);
+  }
+
+  private CompletableFuture<Outlook> outlookOf(IOException failure) {
+    boolean mayBePaths =
+        switch (DeviceException.kindOf(failure)) {
+          case INVALID, NOT_SUPPORTED, NO_SPACE, READ_ONLY, CLOSED -> false;
+          case MEDIUM, GONE, TIMEOUT, VOLATILE_LOSS, BUSY, OTHER ->
+              !(failure instanceof InterruptedIOException);
+        };
+    return mayBePaths ? outlook.get() : CompletableFuture.completedFuture(Outlook.NOBODY);
+  }
+
+  /**
+   * Returns the exception that clients receive if a retry of the request may succeed.
+   *
+   * @param flushes whether the request is a flush; an array reports lost writes in only one flush,
+   *     so that flush must not be retried
+   */
+  private static DeviceException clientException(
+      IOException failure, Outlook outlook, boolean flushes) {
+    return switch (outlook) {
+      case ELSEWHERE -> new RetryElsewhereException(IoFailure.GONE, failure);
+      case AGAIN ->
+          flushes
+              ? of(IoFailure.VOLATILE_LOSS, failure)
+              : new RetryElsewhereException(IoFailure.BUSY, failure);
+      case NOBODY, LATER -> of(flushes ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
+    };
+  }
+
+  private static DeviceException of(IoFailure kind, IOException failure) {
+    return new DeviceException(kind, failure.getMessage(), failure);
+  }
+
+  /** Counts a request as in flight. Returns false if the device no longer serves requests. */
+  private boolean begin() {
+    lock.lock();
+    try {
+      if (closed.isPresent()) {
+        return false;
+      }
+      inFlight++;
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void end() {
+    lock.lock();
+    try {
+      if (--inFlight == 0) {
+        ended.signalAll();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Fails all further requests with the given reason, and waits until the requests in flight have
+   * ended.
+   */
+  void drain(String reason) {
+    lock.lock();
+    try {
+      closed = Optional.of(reason);
+      while (inFlight > 0) {
+        ended.awaitUninterruptibly();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @Override
+  public String name() {
+    return device.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return device.sizeBytes();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return device.blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return device.features();
+  }
+
+  @Override
+  public void read(long offset, ByteBuffer into) throws IOException {
+    ordered(LockMode.PR, offset, into.remaining(), () -> device.read(offset, into));
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    ordered(LockMode.PW, offset, from.remaining(), () -> device.write(offset, from, options));
+  }
+
+  @Override
+  public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    if (!begin()) {
+      return false;
+    }
+    LockMode mode = transfer.isWrite() ? LockMode.PW : LockMode.PR;
+    Optional<Runnable> exit =
+        ranges.isPresent()
+            ? ranges.get().tryEnter(mode, offset, buffer.remaining())
+            : Optional.of(() -> {});
+    boolean started = false;
+    try {
+      started =
+          exit.isPresent() && device.start(batch, offset, buffer, counted(transfer, exit.get()));
+    } finally {
+      if (!started) {
+        exit.ifPresent(Runnable::run);
+        end();
+      }
+    }
+    return started;
+  }
+
+  private Transfer counted(Transfer transfer, Runnable exit) {
+    return new Transfer.Forwarded(transfer) {
+      @Override
+      public void ended(Outcome outcome) {
+        exit.run();
+        end();
+        if (outcome instanceof Failed(DeviceException cause)) {
+          Background.onSuccess(
+              outlookOf(cause),
+              found ->
+                  passed.ended(
+                      found == Outlook.NOBODY
+                          ? outcome
+                          : new Failed(clientException(cause, found, false))));
+        } else {
+          passed.ended(outcome);
+        }
+      }
+    };
+  }
+
+  @Override
+  public SharedRanges ranges() {
+    return ranges.isPresent() ? ranges.get() : SharedRanges.NONE;
+  }
+
+  @Override
+  public void writeAtomically(long offset, ByteBuffer from) throws IOException {
+    ordered(LockMode.PW, offset, from.remaining(), () -> device.writeAtomically(offset, from));
+  }
+
+  @Override
+  public boolean update(long offset, int length, Update update, Set<WriteOption> options)
+      throws IOException {
+    boolean[] written = new boolean[1];
+    ordered(
+        LockMode.PW,
+        offset,
+        length,
+        () -> written[0] = device.update(offset, length, update, options));
+    return written[0];
+  }
+
+  @Override
+  public void flush() throws IOException {
+    Void _ =
+        runRequest(
+            () -> {
+              device.flush();
+              return null;
+            },
+            true);
+  }
+
+  /**
+   * Returns the number of times that writes were lost. The count is current even while a failed
+   * flush is still waiting for the disks to be probed.
+   */
+  @Override
+  public long losses() {
+    return device.losses();
+  }
+
+  @Override
+  public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    ordered(LockMode.PW, offset, length, () -> device.discard(offset, length, options));
+  }
+
+  @Override
+  public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    ordered(LockMode.PW, offset, length, () -> device.writeZeroes(offset, length, options));
+  }
+
+  @Override
+  public List<Extent> extents(long offset, long length) throws IOException {
+    return runRequest(() -> device.extents(offset, length), false);
+  }
+
+  /** Does nothing, because the array is stopped by its node. */
+  @Override
+  public void close() {}
+}

@@ -1,0 +1,196 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.ClusterPort.RedoUse;
+import io.mirrorctl.core.array.RefusedByPeerException;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.message.ClusterMessage.BitmapResize;
+import io.mirrorctl.dlm.message.Delivery;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.time.Duration;
+import java.util.BitSet;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The coordination of an array's checksums with the other nodes; see docs/protocols/checksums.md.
+ *
+ * <p>A lockspace setting prevents nodes from joining if they would write without maintaining
+ * checksums. While the checksum configuration is being changed, the setting prevents all nodes from
+ * joining, because a joining node would miss the proposal.
+ *
+ * <p>Threading: any thread except the event loop. All methods block.
+ */
+final class ClusterChecksumCoordinator {
+  /**
+   * The name of the lockspace setting for checksums. The setting is absent while the array has no
+   * checksums.
+   */
+  static final String SETTING = "checksums";
+
+  private static final Duration RETRY_INTERVAL = Duration.ofMillis(250);
+  private static final int MAX_ATTEMPTS = 80;
+
+  private final Lockspace lockspace;
+  private final SlotLocks slots;
+  private final ArrayTokenLock token;
+  private final MemberChangeCoordinator changes;
+  private final ArrayMessageHandler inbox;
+  private final Env env;
+
+  /**
+   * The lock that serializes updates of the lockspace setting among threads that share the token.
+   */
+  private final ReentrantLock updating = new ReentrantLock();
+
+  /** Whether this node is changing the checksum configuration; guarded by {@link #updating}. */
+  private boolean changing;
+
+  ClusterChecksumCoordinator(
+      Lockspace lockspace,
+      SlotLocks slots,
+      ArrayTokenLock token,
+      MemberChangeCoordinator changes,
+      ArrayMessageHandler inbox,
+      Env env) {
+    this.lockspace = lockspace;
+    this.slots = slots;
+    this.token = token;
+    this.changes = changes;
+    this.inbox = inbox;
+    this.env = env;
+  }
+
+  /**
+   * Returns the value of the lockspace setting for an array whose checksum configuration is not
+   * being changed.
+   */
+  static Optional<String> setting(boolean enabled) {
+    return DlmClusterPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
+  }
+
+  /** Implements {@link ClusterPort#keepsChecksums}. */
+  void declare(boolean enabled) throws IOException {
+    if (!Await.done(lockspace.agree(SETTING, setting(enabled)), "checking the checksum setting")) {
+      throw ArrayException.failed(
+          "this node and the others disagree on whether the array has checksums; try again, and if that fails, stop the array on all nodes and assemble it again");
+    }
+  }
+
+  /** Implements {@link ClusterPort#writtenBlocks}. */
+  Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
+    try (ArrayTokenLock.Held held = token.take()) {
+      var written = new BitSet();
+      for (int at = 0; at < count; ) {
+        int asked = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
+        Optional<ChecksumMessages.Written> reply =
+            held.others().contains(slot)
+                ? held.propose(ChecksumMessages.query(slot, first + at, asked))
+                    .flatMap(refused -> ChecksumMessages.written(refused.reason()))
+                : Optional.empty();
+        if (reply.isEmpty()) {
+          return Optional.empty();
+        }
+        int start = at + reply.get().unwritten();
+        reply.get().mask().stream().forEach(bit -> written.set(start + bit));
+        at = Math.min(at + asked, start + ChecksumMessages.MASK_BLOCKS);
+      }
+      return Optional.of(written);
+    }
+  }
+
+  /** Implements {@link ClusterPort#changeChecksums}. */
+  void change(long neededSectors, ClusterPort.Work work) throws IOException {
+    for (int attempt = 1; !tryChange(neededSectors, work); attempt++) {
+      if (attempt == MAX_ATTEMPTS) {
+        throw ArrayException.failed(
+            "checksums cannot be changed while another node is joining or leaving the array; try again");
+      }
+      try {
+        env.sleep(RETRY_INTERVAL);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException(
+            "interrupted while waiting for another node to join or leave the array");
+      }
+    }
+  }
+
+  private boolean tryChange(long neededSectors, ClusterPort.Work work) throws IOException {
+    try (ArrayTokenLock.Held held = token.take()) {
+      changes.settleIfInterrupted(held);
+      if (!allMembersListen(held)) {
+        return false;
+      }
+      Optional<Delivery.Refused> refused = held.propose(ChecksumMessages.change(neededSectors));
+      if (refused.isPresent()) {
+        throw new RefusedByPeerException(refused.get().slot(), explain(refused.get().reason()));
+      }
+      ArrayControl array =
+          inbox.control().orElseThrow(() -> new IOException("the array is closed on this node"));
+      try (Closeable _ = () -> update(array, false)) {
+        update(array, true);
+        if (!allMembersListen(held)) {
+          return false;
+        }
+        work.run();
+        return true;
+      }
+    }
+  }
+
+  /**
+   * Returns whether all members of the lockspace receive proposals. A node that has just joined the
+   * lockspace receives no proposals until it has held the token once.
+   */
+  private boolean allMembersListen(ArrayTokenLock.Held held) throws IOException {
+    var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
+    return held.others().containsAll(slots.members());
+  }
+
+  private static String explain(String reason) {
+    OptionalInt tooSmall = BitmapResize.tooSmall(reason);
+    if (tooSmall.isPresent()) {
+      return "member %d has no room for the checksums there; if the disk was enlarged, rescan it on that host"
+          .formatted(tooSmall.getAsInt());
+    }
+    return reason.equals(ChecksumMessages.UNKNOWN) || reason.startsWith("unknown message")
+        ? "it runs an earlier release, which cannot follow a change of the checksums; upgrade it, or stop the array there first"
+        : reason;
+  }
+
+  /**
+   * Corrects the lockspace setting after a node has died, possibly in the middle of changing the
+   * checksum configuration. The caller must hold the token.
+   */
+  void restoreSetting(ArrayControl array) throws IOException {
+    updating.lock();
+    try {
+      update(array, changing);
+    } finally {
+      updating.unlock();
+    }
+  }
+
+  private void update(ArrayControl array, boolean isChanging) throws IOException {
+    updating.lock();
+    try {
+      changing = isChanging;
+
+      Optional<String> text =
+          changing ? DlmClusterPort.text(RedoUse.CHANGING) : setting(array.checksums().isEnabled());
+      if (!Await.done(lockspace.redefine(SETTING, text), "updating the checksum setting")) {
+        throw new IOException("this node has left the array");
+      }
+    } finally {
+      updating.unlock();
+    }
+  }
+}

@@ -1,0 +1,134 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.primitives.Ints;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.UnaryOperator;
+
+/**
+ * A ledger that counts the cluster joins of nodes that maintain the {@link InSyncRecord}.
+ * Incarnation numbers are consecutive, so the ledger can detect joins that it has not counted. An
+ * uncounted join may come from a node of an earlier release, which can change an array's members
+ * without updating the record.
+ *
+ * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
+ */
+final class ClusterJoinCounter {
+  private static final String KIND = "mirrorctl-joins";
+  private static final String WHAT = "updating the count of joins";
+
+  /**
+   * The join count of one node number.
+   *
+   * @param incarnation the node's most recently counted incarnation
+   * @param ejected whether an operator has ejected the node since it last joined
+   */
+  private record Account(long joins, long incarnation, boolean ejected) {
+    static final Account EMPTY = new Account(0, 0, false);
+
+    String encode() {
+      var text = new TextRecordReader.Writer(KIND, 1);
+      text.line("joins", joins);
+      text.line("incarnation", incarnation);
+      text.line("ejected", ejected ? "yes" : "no");
+      return text.toString();
+    }
+
+    /**
+     * Decodes an account. A damaged account is treated as empty, so its joins are attributed to an
+     * earlier release.
+     */
+    static Account decode(SharedRecord stored) {
+      try {
+        return TextRecordReader.read(
+            stored.text(),
+            KIND,
+            1,
+            lines ->
+                new Account(
+                    lines.number("joins", 0, Long.MAX_VALUE),
+                    lines.number("incarnation", 0, Long.MAX_VALUE),
+                    lines.flag(lines.value("ejected"), "yes", "no")));
+      } catch (IllegalArgumentException e) {
+        return EMPTY;
+      }
+    }
+  }
+
+  /**
+   * A summary of the ledger.
+   *
+   * @param uncounted the number of joins that the ledger lacks; empty while a current member of the
+   *     cluster has not been counted
+   * @param voters the numbers of all counted nodes that have not been ejected, whether up or down
+   */
+  record Summary(OptionalLong uncounted, Set<Integer> voters) {}
+
+  private final Standing standing;
+  private final SharedRecords records;
+
+  ClusterJoinCounter(Lockspace.Node node) {
+    this.standing = node.standing();
+    this.records = new SharedRecords(node, "joins");
+  }
+
+  /** Counts this incarnation, unless it has been counted already. */
+  void register() throws IOException {
+    long own = standing.incarnation();
+    update(
+        standing.node(),
+        old -> old.incarnation() == own ? old : new Account(old.joins() + 1, own, false));
+  }
+
+  /** Withdraws a node's vote until it joins again. */
+  void retire(int node) throws IOException {
+    update(node, old -> new Account(old.joins(), old.incarnation(), true));
+  }
+
+  private void update(int node, UnaryOperator<Account> change) throws IOException {
+    String key = Integer.toString(node);
+    RecordUpdateResult outcome;
+    do {
+      Optional<SharedRecord> stored = Await.done(records.read(key), WHAT);
+      Account next = change.apply(stored.map(Account::decode).orElse(Account.EMPTY));
+      OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
+      outcome = Await.done(records.put(key, next.encode(), version), WHAT);
+    } while (outcome instanceof RecordUpdateResult.Outdated);
+  }
+
+  Summary read() throws IOException {
+    String what = "reading the count of joins";
+    long next = standing.nextIncarnation();
+    Set<Long> uncountedMembers = new TreeSet<>(standing.view());
+    long uncounted = next - 1;
+    boolean concurrentJoin = false;
+    Set<Integer> voters = new TreeSet<>();
+    for (String key : new TreeSet<>(Await.done(records.names(), what))) {
+      Integer node = Ints.tryParse(key);
+      if (node == null) {
+        continue;
+      }
+      Account account =
+          Await.done(records.read(key), what).map(Account::decode).orElse(Account.EMPTY);
+      uncounted -= account.joins();
+      uncountedMembers.remove(account.incarnation());
+      concurrentJoin |= account.incarnation() >= next;
+      if (!account.ejected()) {
+        voters.add(node);
+      }
+    }
+    boolean exact = uncountedMembers.isEmpty() && !concurrentJoin && uncounted >= 0;
+    return new Summary(exact ? OptionalLong.of(uncounted) : OptionalLong.empty(), voters);
+  }
+}

@@ -1,0 +1,42 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort.RedoUse;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.Lockspace;
+import java.io.IOException;
+
+/**
+ * The agreement with the other nodes on whether a clustered array has a redo area.
+ *
+ * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as
+ *     currently possible
+ */
+record ClusterRedoCoordinator(
+    Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {
+  /**
+   * Publishes the new state of the redo area, unless another node or an unfinished takeover depends
+   * on the old state.
+   */
+  void change(RedoUse use) throws IOException {
+    if (!Await.done(
+        lockspace.agree(DlmClusterPort.REDO, DlmClusterPort.text(use)),
+        "checking which nodes have the array in use")) {
+      throw ArrayException.failed(
+          "the redo area for atomic writes can be created or released only while no"
+              + " other node has the array in use; stop it there first, and assemble it again"
+              + " afterwards");
+    }
+    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
+      // The takeover also covers a node that has just stopped the array with bitmap bits still set.
+      takeover.run();
+    }
+    // Check this last, because no other node uses the array now, so no further takeover can become
+    // necessary.
+    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
+      throw ArrayException.failed(
+          "recovery of the writes that a dead node left incomplete is still in"
+              + " progress; try again");
+    }
+  }
+}

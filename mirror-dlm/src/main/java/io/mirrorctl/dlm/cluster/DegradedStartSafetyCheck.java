@@ -1,0 +1,132 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.primitives.Longs;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * A check that the {@link InSyncRecord} of an array is complete, so that the array may start
+ * degraded without an operator's consent. A superblock that matches the record is not proof enough.
+ * Software that does not update the record may have failed that disk and written to the other
+ * disks. The check covers three cases:
+ *
+ * <ul>
+ *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
+ *       cluster.
+ *   <li>A vote detects whether ZooKeeper was restored from a backup. Each node votes by publishing
+ *       its own {@linkplain LocalInSyncRecordStore copy} of the record. A majority of the copies
+ *       must confirm the record, and no copy may be newer.
+ *   <li>Once an operator has stopped the array, the array is assumed to have been used outside the
+ *       cluster.
+ * </ul>
+ *
+ * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
+ */
+public final class DegradedStartSafetyCheck {
+  private static final String WHAT = "exchanging votes on the in-sync disks";
+
+  private final Lockspace.Node node;
+  private final UUID array;
+  private final LocalInSyncRecordStore witness;
+  private final InSyncRegistry registry;
+
+  public DegradedStartSafetyCheck(Lockspace.Node node, UUID array, LocalInSyncRecordStore witness) {
+    this.node = node;
+    this.array = array;
+    this.witness = witness;
+    this.registry = new InSyncRegistry(node, array, new ClusterNode.Start(witness, false));
+  }
+
+  /** Removes an ejected node from the set of voters until the node joins again. */
+  public static void retire(Lockspace.Node node, int ejected) throws IOException {
+    new ClusterJoinCounter(node).retire(ejected);
+  }
+
+  /** Publishes this node's copy of the record. The vote is valid for this incarnation. */
+  public void vote() throws IOException {
+    String key = key(node.standing().node());
+    String text = node.standing().incarnation() + "\n" + witness.load(array).orElse("");
+    Optional<SharedRecord> stored = Await.done(votes().read(key), WHAT);
+    if (!stored.map(SharedRecord::text).equals(Optional.of(text))) {
+      OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
+      RecordUpdateResult _ = Await.done(votes().put(key, text, version), WHAT);
+    }
+  }
+
+  /** Records that an operator has stopped the array on its last node. */
+  public void revoke() throws IOException {
+    registry.unseal();
+  }
+
+  /**
+   * Checks that the record of in-sync disks is complete.
+   *
+   * @return the device UUIDs of the disks that hold the current data
+   * @throws ArrayException if the record may be incomplete; the message gives the reason
+   */
+  public Set<UUID> currentDisks() throws IOException {
+    Optional<InSyncRecord> known = registry.current();
+    if (known.isEmpty() || known.get().seal().isEmpty()) {
+      throw ArrayException.refused(
+          "the array was stopped by an operator, or was last used with an earlier release or outside this cluster");
+    }
+    InSyncRecord record = known.get();
+    ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();
+    if (!joins.uncounted().equals(record.seal())) {
+      throw ArrayException.refused("a node of an earlier release may have used the array");
+    }
+    int confirmations = 0;
+    for (int voter : joins.voters()) {
+      Optional<InSyncMembers> vote = voteOf(voter);
+      if (vote.isPresent() && vote.get().events() > record.members().events()) {
+        throw ArrayException.refused(
+            "a node has seen a later state of the array than ZooKeeper, which may have been restored from a backup");
+      }
+      if (vote.filter(record::isConfirmedBy).isPresent()) {
+        confirmations++;
+      }
+    }
+    if (2 * confirmations <= joins.voters().size()) {
+      throw ArrayException.refused(
+          "only %d of %d nodes confirm which disks are current, and a majority is required"
+              .formatted(confirmations, joins.voters().size()));
+    }
+    return record.members().disks().keySet();
+  }
+
+  /**
+   * Returns a node's vote. Votes of past incarnations are ignored, because a restored ZooKeeper
+   * backup would contain such votes too.
+   */
+  private Optional<InSyncMembers> voteOf(int voter) throws IOException {
+    String text = Await.done(votes().read(key(voter)), WHAT).map(SharedRecord::text).orElse("");
+    int end = text.indexOf('\n');
+    Long incarnation = Longs.tryParse(text.substring(0, Math.max(0, end)));
+    if (incarnation == null || !node.standing().view().contains(incarnation)) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(InSyncRecord.decode(text.substring(end + 1)).members());
+    } catch (IllegalArgumentException missingOrDamaged) {
+      return Optional.empty();
+    }
+  }
+
+  private SharedRecords votes() {
+    return new SharedRecords(node, "in-sync-votes");
+  }
+
+  private String key(int voter) {
+    return array + "." + voter;
+  }
+}

@@ -1,0 +1,294 @@
+package io.mirrorctl.dlm.cluster;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.MemberProber.Reachability;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.Delivery;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentMap;
+
+/**
+ * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
+ * the path has failed, this node stops using the array, and the other nodes continue with the
+ * member (docs/protocols/array.md, A lost path). The last node of an array has no other node to
+ * ask, and therefore never leaves the array.
+ *
+ * <p>Not covered: a member that answers the probes, and whose first error occurs while this node
+ * writes superblocks. Such a member is failed for all nodes.
+ *
+ * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
+ * much longer than the probe timeout.
+ */
+final class DiskPathFailureCheck {
+  /**
+   * The reason that a node gives when it refuses to fail a member because it can still reach that
+   * member.
+   */
+  static final String REACHED = "reached";
+
+  private static final System.Logger LOG = DlmLogger.of(DiskPathFailureCheck.class);
+
+  /**
+   * A listener that is notified when this node must stop using the array. During the call, this
+   * node holds the array's token or its I/O is suspended.
+   */
+  interface Listener {
+    void lost(Loss loss);
+  }
+
+  /**
+   * The loss of the path to a member that another node can reach.
+   *
+   * @param number the number of the member; empty if the loss does not concern a single member
+   * @param reachedBy the slot of the node that can reach the member; empty if no node was asked
+   */
+  record Loss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
+
+  private final PathPolicy policy;
+  private final MemberProber probes;
+
+  /**
+   * The members that this node has just failed to reach, with the causes. An entry is kept while a
+   * membership change is pending for its member.
+   */
+  private final ConcurrentMap<Integer, String> unreached = new ConcurrentHashMap<>();
+
+  private final Object lock = new Object();
+  private Optional<Listener> listener = Optional.empty();
+  private Optional<Loss> loss = Optional.empty();
+
+  DiskPathFailureCheck(PathPolicy policy, Env env) {
+    this.policy = policy;
+    this.probes = new MemberProber(policy.limit(), env);
+  }
+
+  /** Returns whether paths are checked at all. */
+  boolean areChecked() {
+    return policy.leaves();
+  }
+
+  /** Sets the listener. The listener is notified immediately if a path has already been lost. */
+  void listen(Listener next) {
+    Optional<Loss> before;
+    synchronized (lock) {
+      listener = Optional.of(next);
+      before = loss;
+    }
+    before.ifPresent(next::lost);
+  }
+
+  /**
+   * Probes the suspect members and records those that this node cannot reach. Called before this
+   * node acquires the array's token.
+   */
+  void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
+    if (array.isEmpty() || suspects.isEmpty()) {
+      return;
+    }
+    reach(array.get(), suspects)
+        .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreached.put(number, c)));
+  }
+
+  /** Probes whether this node can reach each member that receives writes. */
+  Map<Integer, Reachability> reach(ArrayControl array) throws IOException {
+    return reach(array, array.receiving());
+  }
+
+  /**
+   * Returns the members that {@link #probeSuspects} found unreachable and whose membership change
+   * is still pending.
+   */
+  Set<Integer> unreached() {
+    return Set.copyOf(unreached.keySet());
+  }
+
+  /** Returns whether this node is abandoning the array or has abandoned it. */
+  boolean isLost() {
+    synchronized (lock) {
+      return loss.isPresent();
+    }
+  }
+
+  /**
+   * Throws if this node has abandoned the array, because the node must then make no further changes
+   * to the array.
+   */
+  void checkNotLost() throws IOException {
+    if (isLost()) {
+      throw new IOException("this node has abandoned the array");
+    }
+  }
+
+  /** Discards the results of {@link #probeSuspects} for the given members. */
+  void forget(Set<Integer> suspects) {
+    unreached.keySet().removeAll(suspects);
+  }
+
+  /** Returns whether this node can reach a member, in response to another node's query. */
+  boolean isReached(ArrayControl array, int number) {
+    if (unreached.containsKey(number) || isWaitingForConnection(array, number)) {
+      return false;
+    }
+    try {
+      return Await.done(probes.reach(array, number), "reaching member " + number)
+          instanceof Reachability.Reached;
+    } catch (IOException e) {
+      throw new IllegalStateException(e); // A probe always produces a result.
+    }
+  }
+
+  /**
+   * Asks the other nodes whether they can reach the members that this node cannot reach. All
+   * members that receive writes are checked, in addition to the suspects.
+   *
+   * @return the members that no node can reach
+   * @throws IOException if another node can reach such a member, in which case this node abandons
+   *     the array
+   */
+  @CanIgnoreReturnValue
+  Set<Integer> check(ArrayTokenLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
+      throws IOException {
+    if (!policy.leaves() || held.others().isEmpty()) {
+      return Set.of();
+    }
+    if (array.isEmpty()) {
+      if (!suspects.isEmpty()) {
+        throw new IOException("a member failed while the array was being assembled");
+      }
+      return Set.of();
+    }
+    var unknown = new TreeSet<>(suspects);
+    unknown.addAll(array.get().receiving());
+    unknown.removeAll(unreached.keySet());
+    Map<Integer, Reachability> found = reach(array.get(), unknown);
+    boolean none = !array.get().canDoWithout(unreached(found));
+    var lost = new TreeMap<Integer, String>();
+    found.forEach((number, reach) ->
+        cause(reach, none || suspects.contains(number)).ifPresent(c -> lost.put(number, c)));
+    for (int number : suspects) {
+      String before = unreached.get(number);
+      if (before != null) {
+        lost.put(number, before);
+      }
+    }
+    var reachedByNobody = new TreeSet<Integer>();
+    for (Map.Entry<Integer, String> member : lost.entrySet()) {
+      int number = member.getKey();
+      if (!askOtherNodes(held, array.get(), number, member.getValue(), suspects.contains(number))) {
+        reachedByNobody.add(number);
+      }
+    }
+    return reachedByNobody;
+  }
+
+  /**
+   * Returns whether requests are stalled while this node reconnects to a member. A probe would then
+   * reveal nothing new, and would prolong the stall.
+   */
+  private static boolean isWaitingForConnection(ArrayControl array, int number) {
+    return array.sessions(number).flatMap(LostSessionRecovery::lost).isPresent()
+        && array.isUnresponsive(number);
+  }
+
+  static Set<Integer> unreached(Map<Integer, Reachability> found) {
+    return found.entrySet().stream()
+        .filter(one -> !(one.getValue() instanceof Reachability.Reached))
+        .map(Map.Entry::getKey)
+        .collect(toImmutableSet());
+  }
+
+  /** Asks the other nodes about a member, and returns whether any node can reach it. */
+  private boolean askOtherNodes(
+      ArrayTokenLock.Held held, ArrayControl array, int number, String cause, boolean suspect)
+      throws IOException {
+    LOG.log(
+        Level.WARNING,
+        "member {0} is unreachable from this node; asking the other nodes: {1}",
+        number,
+        cause);
+    Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));
+    if (refused.isPresent() && refused.get().reason().equals(REACHED)) {
+      if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reachability.Reached) {
+        LOG.log(Level.INFO, "member {0} is reachable again after a brief outage", number);
+        return true;
+      }
+      if (!suspect && !array.receiving().contains(number)) {
+        // The probe failed only because the member is already being failed for all nodes.
+        return true;
+      }
+      if (suspect && array.isBack(number)) {
+        LOG.log(Level.INFO, "member {0} responds again after an outage", number);
+        return true;
+      }
+      if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {
+        LOG.log(
+            Level.WARNING,
+            "this node cannot let the other nodes continue with member {0}, because its own writes to that member are still in flight",
+            number);
+        return true;
+      }
+      lose(new Loss(Optional.of(number), Optional.of(refused.get().slot()), cause));
+      throw new DeviceException(
+          IoFailure.GONE,
+          "member %d is reachable from another node but not from this one: %s"
+              .formatted(number, cause));
+    }
+    return false;
+  }
+
+  /** Makes this node abandon the array. */
+  void lose(Loss found) {
+    Optional<Listener> told;
+    synchronized (lock) {
+      if (loss.isPresent()) {
+        return;
+      }
+      loss = Optional.of(found);
+      told = listener;
+    }
+    told.ifPresent(hears -> hears.lost(found));
+  }
+
+  /**
+   * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A
+   * disk that is merely slow can time out, so a timeout counts only if there are other signs that
+   * the disk has failed.
+   */
+  private static Optional<String> cause(Reachability reach, boolean doubtful) {
+    return switch (reach) {
+      case Reachability.Reached _ -> Optional.empty();
+      case Reachability.Failed(var cause) -> Optional.of(cause);
+      case Reachability.Silent _ -> doubtful ? Optional.of("it does not answer") : Optional.empty();
+    };
+  }
+
+  private Map<Integer, Reachability> reach(ArrayControl array, Set<Integer> numbers)
+      throws IOException {
+    var asked = new TreeMap<Integer, CompletableFuture<Reachability>>();
+    for (int number : numbers) {
+      asked.put(number, probes.reach(array, number));
+    }
+    var found = new TreeMap<Integer, Reachability>();
+    for (Map.Entry<Integer, CompletableFuture<Reachability>> one : asked.entrySet()) {
+      found.put(one.getKey(), Await.done(one.getValue(), "reaching member " + one.getKey()));
+    }
+    return found;
+  }
+}

@@ -1,0 +1,249 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.ClusterPort.Permit;
+import io.mirrorctl.core.array.ClusterPort.RedoUse;
+import io.mirrorctl.core.array.ClusterPort.SetChange;
+import io.mirrorctl.core.array.ClusterPort.Work;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.dlm.lock.Lockspace;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.BitSet;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+
+/**
+ * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. The
+ * array calls the port from its own threads, and the calls block.
+ */
+final class DlmClusterPort implements ClusterPort {
+  /**
+   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area
+   * omit it.
+   */
+  static final String REDO = "atomic writes";
+
+  private final Lockspace lockspace;
+  private final SlotLocks slots;
+  private final ArrayTokenLock token;
+  private final PendingTakeoverCounter deaths;
+  private final ClusterRedoCoordinator redo;
+  private final MemberChangeCoordinator changes;
+  private final InSyncRegistry registry;
+  private final DiskPathFailureCheck paths;
+  private final PathDiagnosis looks;
+  private final LostConnectionHandler ways;
+  private final ResyncPermits turns;
+  private final ClusterChecksumCoordinator checksums;
+  private final Claimant claimant;
+  private final Optional<Long> rangeBytes;
+  private volatile Optional<PostLeaseWriteImpact> late = Optional.empty();
+
+  /**
+   * Creates the port.
+   *
+   * @param takeover recovers what departed nodes have left behind, as far as that is possible now
+   * @param rangeBytes the size of each locked range, or empty if the array does not use range locks
+   */
+  DlmClusterPort(
+      Lockspace lockspace,
+      SlotLocks slots,
+      ArrayTokenLock token,
+      PendingTakeoverCounter deaths,
+      Runnable takeover,
+      MemberChangeCoordinator changes,
+      InSyncRegistry registry,
+      DiskPathFailureCheck paths,
+      PathDiagnosis looks,
+      LostConnectionHandler ways,
+      ResyncPermits turns,
+      ClusterChecksumCoordinator checksums,
+      Claimant claimant,
+      Optional<Long> rangeBytes) {
+    this.lockspace = lockspace;
+    this.slots = slots;
+    this.token = token;
+    this.deaths = deaths;
+    this.redo = new ClusterRedoCoordinator(lockspace, deaths, takeover);
+    this.changes = changes;
+    this.registry = registry;
+    this.paths = paths;
+    this.looks = looks;
+    this.ways = ways;
+    this.turns = turns;
+    this.checksums = checksums;
+    this.claimant = claimant;
+    this.rangeBytes = rangeBytes;
+  }
+
+  @Override
+  public int slot() {
+    return lockspace.slot();
+  }
+
+  @Override
+  public boolean isShared() {
+    return true;
+  }
+
+  /**
+   * Returns the slots of the other nodes. Unless this node holds the token, the result includes the
+   * slots of nodes that are about to use the array.
+   */
+  @Override
+  public Set<Integer> otherSlots() {
+    Set<Integer> known = token.known();
+    return known != null ? known : slots.members();
+  }
+
+  @Override
+  public long deaths() {
+    return deaths.answer();
+  }
+
+  @Override
+  public boolean checksPaths() {
+    return paths.areChecked();
+  }
+
+  @Override
+  public void allFailed() {
+    var _ = looks.diagnose();
+  }
+
+  @Override
+  public void serverUnreachable() {
+    ways.check();
+  }
+
+  @Override
+  public Duration unreachableDiskTimeout() {
+    return ways.unreachableDiskTimeout();
+  }
+
+  @Override
+  public void confirmUnreachable(int number, Runnable confirmed) {
+    ways.confirmUnreachable(number, confirmed);
+  }
+
+  @Override
+  public void transact(SetChange change) throws IOException {
+    changes.transact(change);
+  }
+
+  @Override
+  public void refuseStale(AvailableDisks disks) throws IOException {
+    registry.refuseStale(disks);
+  }
+
+  @Override
+  public void recordStart(InSyncMembers members) throws IOException {
+    registry.recordStart(members);
+  }
+
+  @Override
+  public void recordPeerChange(InSyncMembers members) throws IOException {
+    registry.recordIfNewer(members);
+  }
+
+  @Override
+  public void exclusively(Work work) throws IOException {
+    changes.exclusively(work);
+  }
+
+  @Override
+  public void checkSize(long sectors) throws IOException {
+    long wanted = ClusterRangeLockManager.rangeBytes(sectors * SectorRange.SECTOR_BYTES);
+    if (rangeBytes.isPresent() && rangeBytes.get() != wanted) {
+      throw ArrayException.failed(
+          "the array is --coherent, in ranges of %d MiB, and would need ranges of %d MiB; stop it on all nodes and assemble it on one without --coherent to give it this size"
+              .formatted(rangeBytes.get() >> 20, wanted >> 20));
+    }
+  }
+
+  /**
+   * Returns the lockspace setting for the redo area or the checksums, on which all nodes that start
+   * the array must agree.
+   */
+  static Optional<String> text(RedoUse use) {
+    return switch (use) {
+      case NONE -> Optional.empty();
+      case CHANGING -> Optional.of("being changed");
+      case KEPT -> Optional.of("in use");
+    };
+  }
+
+  @Override
+  public boolean ordersRequests() {
+    return rangeBytes.isPresent();
+  }
+
+  @Override
+  public void redo(RedoUse use) throws IOException {
+    redo.change(use);
+  }
+
+  @Override
+  public void changeChecksums(long neededSectors, Work work) throws IOException {
+    checksums.change(neededSectors, work);
+  }
+
+  @Override
+  public Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
+    return checksums.writtenBlocks(slot, first, count);
+  }
+
+  @Override
+  public void keepsChecksums(boolean value) throws IOException {
+    checksums.declare(value);
+  }
+
+  @Override
+  public Permit beginResync() throws IOException, InterruptedException {
+    return turns.resync();
+  }
+
+  @Override
+  public Permit beginCheck() throws IOException, InterruptedException {
+    return turns.check();
+  }
+
+  @Override
+  public Permit beginFill() throws IOException, InterruptedException {
+    return turns.fill();
+  }
+
+  @Override
+  public Permit beginRepair() throws IOException, InterruptedException {
+    return turns.repair();
+  }
+
+  @Override
+  public Optional<Claimant> claimant() {
+    return Optional.of(claimant);
+  }
+
+  @Override
+  public OptionalLong incarnation(int of) {
+    return slots.incarnation(of);
+  }
+
+  /**
+   * Sets the possible effects of writes that completed after this node's lease had expired. Must be
+   * called before the array is assembled.
+   */
+  void late(PostLeaseWriteImpact effects) {
+    late = Optional.of(effects);
+  }
+
+  @Override
+  public Optional<PostLeaseWriteImpact> late() {
+    return late;
+  }
+}

@@ -1,0 +1,264 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.PostLeaseWriteRange;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.IoLease;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.log.DlmLogger;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/**
+ * A gate that lets a node's I/O to the members pass only while the node's lease is valid. I/O waits
+ * while the lease has expired, and fails once the node's incarnation has ended.
+ *
+ * <p>Threading: safe to call from any thread. No lock is taken while the lease is valid.
+ */
+final class IoLeaseGate implements IoLease {
+  private static final System.Logger LOG = DlmLogger.of(IoLeaseGate.class);
+
+  /**
+   * The interval at which waiting threads recheck the lease, in case they miss the wakeup that
+   * follows a renewal.
+   */
+  private static final long RECHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
+
+  private static final int MAX_LATE_WRITES = 100;
+
+  private final BooleanSupplier isValid;
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition changed = lock.newCondition();
+  private final List<PostLeaseWriteRange> late = new ArrayList<>();
+
+  /** The number of requests, across all arrays, that have been submitted and have not completed. */
+  private final AtomicInteger inFlight = new AtomicInteger();
+
+  /** The number of abandoned requests to unresponsive disks, which may still take effect. */
+  private final AtomicInteger leftBehind = new AtomicInteger();
+
+  private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
+
+  /**
+   * The futures that wait for the requests to drain. The thread that finds no request in flight
+   * completes and removes them. Guarded by the lock.
+   */
+  private final List<CompletableFuture<Void>> drained = new ArrayList<>();
+
+  private volatile boolean held;
+  private volatile String ended;
+
+  /**
+   * Creates an open gate.
+   *
+   * @param isValid returns whether the lease is valid
+   */
+  IoLeaseGate(BooleanSupplier isValid, Env env) {
+    this.isValid = isValid;
+    this.env = env;
+  }
+
+  @Override
+  public void await() throws DeviceException {
+    checkNotEnded();
+    if (!isValid.getAsBoolean()) {
+      awaitRenewal();
+    }
+  }
+
+  @Override
+  public void submit() throws DeviceException {
+    inFlight.incrementAndGet();
+    while (held || ended != null || !isValid.getAsBoolean()) {
+      returned(); // A waiting request must not be counted as in flight.
+      awaitOpen();
+      inFlight.incrementAndGet();
+    }
+  }
+
+  @Override
+  public boolean trySubmit() {
+    inFlight.incrementAndGet();
+    if (held || !isValid()) {
+      returned();
+      return false;
+    }
+    return true;
+  }
+
+  @Override
+  public boolean isValid() {
+    return ended == null && isValid.getAsBoolean();
+  }
+
+  @Override
+  public void returned() {
+    if (inFlight.decrementAndGet() == 0 && (held || ended != null)) {
+      completeDrained();
+    }
+  }
+
+  @Override
+  public void abandoned(int requests) {
+    leftBehind.addAndGet(requests);
+  }
+
+  @Override
+  public void abandonedReturned() {
+    if (leftBehind.decrementAndGet() == 0) {
+      completeIfQuiescent();
+    }
+  }
+
+  /**
+   * Returns a future that completes once {@link #end(String)} has been called and no submitted
+   * request can still take effect. The future also waits for abandoned requests to unresponsive
+   * disks, because those disks may recover.
+   */
+  CompletableFuture<Void> quiescent() {
+    completeIfQuiescent();
+    return quiescent;
+  }
+
+  private void completeIfQuiescent() {
+    // Check in this order, because an abandoned request is first counted as in flight.
+    if (ended != null && inFlight.get() == 0 && leftBehind.get() == 0) {
+      quiescent.complete(null);
+    }
+  }
+
+  /**
+   * Blocks new requests until {@link #resume}. The future completes when no request is in flight,
+   * except for abandoned requests.
+   */
+  CompletableFuture<Void> hold() {
+    held = true;
+    return drained();
+  }
+
+  /** Allows requests to be submitted again, provided that the lease is valid. */
+  void resume() {
+    lock.lock();
+    try {
+      held = false;
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns a future that completes when no request is in flight. Call this after {@link #hold} or
+   * {@link #end(String)}.
+   */
+  CompletableFuture<Void> drained() {
+    var result = new CompletableFuture<Void>();
+    lock.lock();
+    try {
+      drained.add(result);
+    } finally {
+      lock.unlock();
+    }
+    if (inFlight.get() == 0) {
+      completeDrained();
+    }
+    return result;
+  }
+
+  private void completeDrained() {
+    List<CompletableFuture<Void>> all;
+    lock.lock();
+    try {
+      all = List.copyOf(drained);
+      drained.clear();
+    } finally {
+      lock.unlock();
+    }
+    all.forEach(result -> result.complete(null));
+    completeIfQuiescent();
+  }
+
+  private void awaitOpen() throws DeviceException {
+    awaitUntil(() -> !held && isValid.getAsBoolean());
+  }
+
+  private void awaitRenewal() throws DeviceException {
+    awaitUntil(isValid);
+  }
+
+  private void awaitUntil(BooleanSupplier open) throws DeviceException {
+    boolean interrupted = false;
+    lock.lock();
+    try {
+      while (true) {
+        checkNotEnded();
+        if (open.getAsBoolean()) {
+          return;
+        }
+        try {
+          env.await(lock, changed, RECHECK_NANOS);
+        } catch (InterruptedException e) {
+          interrupted = true;
+        }
+      }
+    } finally {
+      lock.unlock();
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  private void checkNotEnded() throws DeviceException {
+    String reason = ended;
+    if (reason != null) {
+      throw new DeviceException(IoFailure.CLOSED, "the node left the cluster: " + reason);
+    }
+  }
+
+  /** Forbids all further I/O. Only the first reason is kept. */
+  void end(String reason) {
+    lock.lock();
+    try {
+      if (ended == null) {
+        ended = reason;
+      }
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @Override
+  public void reportLateWrite(String device, SectorRange range) {
+    LOG.log(
+        Level.WARNING,
+        "{0}: a write of sectors {1} completed after the lease had expired",
+        device,
+        range);
+    synchronized (late) {
+      if (late.size() < MAX_LATE_WRITES) {
+        late.add(new PostLeaseWriteRange(device, range));
+      }
+    }
+  }
+
+  /**
+   * Returns the first writes that completed after the lease had expired, up to {@link
+   * #MAX_LATE_WRITES}.
+   */
+  List<PostLeaseWriteRange> lateWrites() {
+    synchronized (late) {
+      return List.copyOf(late);
+    }
+  }
+}

@@ -1,0 +1,34 @@
+package io.mirrorctl.dlm.cluster;
+
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * A node's own durable copies of the in-sync records of its arrays. The copies reveal whether
+ * ZooKeeper has been restored from a backup; see {@link DegradedStartSafetyCheck}.
+ *
+ * <p>Threading: any thread. The array's I/O waits for {@link #save}, so that method must return
+ * within a bounded time.
+ */
+public interface LocalInSyncRecordStore {
+  /** A witness that stores nothing, so that the node never confirms a record. */
+  LocalInSyncRecordStore NONE =
+      new LocalInSyncRecordStore() {
+        @Override
+        public void save(UUID array, String copy) {}
+
+        @Override
+        public Optional<String> load(UUID array) {
+          return Optional.empty();
+        }
+      };
+
+  /**
+   * Replaces the stored copy of an array's record. If the new copy cannot be saved, the previous
+   * copy must be discarded.
+   */
+  void save(UUID array, String copy);
+
+  /** Returns the copy that was saved last. */
+  Optional<String> load(UUID array);
+}

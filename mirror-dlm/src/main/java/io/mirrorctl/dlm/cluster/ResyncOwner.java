@@ -1,0 +1,70 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOwner;
+import io.mirrorctl.dlm.lock.LockTable;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.Comparator;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * The node that is resyncing, rebuilding or checking an array, or is next in line to do so.
+ *
+ * @param slot the node's slot
+ */
+public record ResyncOwner(int slot, Work work) {
+  /**
+   * The note that a node attaches to the resync lock while it runs a check. Nodes of earlier
+   * releases attach no note.
+   */
+  static final Bytes CHECKS = Bytes.utf8("check");
+
+  /** The note that a node attaches to the resync lock while it computes checksums. */
+  static final Bytes FILLS = Bytes.utf8("checksums");
+
+  /** The kind of work that a node does while it holds the resync lock. */
+  public enum Work {
+    COPY,
+    CHECK,
+    /** The node computes checksums. */
+    FILL
+  }
+
+  /**
+   * Finds the node that holds or is waiting for the resync lock. Repairs of read errors are
+   * ignored. A node that computes checksums is returned only if no other work is waiting.
+   *
+   * @param table a lock table that contains {@link ResyncPermits#RESOURCE}
+   */
+  static Optional<ResyncOwner> in(LockTable table) {
+    return table.resources().stream()
+        .filter(lock -> lock.name().equals(ResyncPermits.RESOURCE))
+        .flatMap(
+            lock -> inTurns(lock).map(owner -> new ResyncOwner(owner.slot(), work(lock, owner))))
+        .sorted(Comparator.comparing(copier -> copier.work() == Work.FILL))
+        .findFirst();
+  }
+
+  private static Stream<LockOwner> inTurns(LockTable.Resource lock) {
+    return Stream.concat(
+        lock.held().stream().filter(held -> held.mode() == LockMode.PW).map(LockTable.Held::owner),
+        lock.waiting().stream()
+            .filter(waiting -> waiting.wanted() == LockMode.PW)
+            .map(LockTable.Waiting::owner));
+  }
+
+  /**
+   * Returns the kind of work that a lock owner does, according to its lock note. A waiting node
+   * also has a note, because it holds the lock in null (NL) mode while it waits.
+   */
+  private static Work work(LockTable.Resource lock, LockOwner owner) {
+    Bytes note =
+        lock.held().stream()
+            .filter(held -> held.owner().equals(owner))
+            .map(LockTable.Held::note)
+            .findFirst()
+            .orElse(Bytes.EMPTY);
+    return note.equals(FILLS) ? Work.FILL : note.equals(CHECKS) ? Work.CHECK : Work.COPY;
+  }
+}

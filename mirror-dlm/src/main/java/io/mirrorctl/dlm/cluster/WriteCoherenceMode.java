@@ -1,0 +1,21 @@
+package io.mirrorctl.dlm.cluster;
+
+/**
+ * The way in which requests from different nodes to the same block are serialized. All nodes of an
+ * array must use the same mode.
+ */
+public enum WriteCoherenceMode {
+  /**
+   * The clients serialize their requests, as on any shared disk. If two nodes write a block
+   * concurrently, the members may differ there until the block is written again.
+   */
+  CLIENTS,
+  /**
+   * Locks on ranges of the array serialize the requests of all nodes, and each request takes effect
+   * between its start and its response. Multi-block requests from the same node are ordered
+   * relative to each other only block by block. Moving a lock to another node costs one or two
+   * ZooKeeper commits. A lock moves whenever a different node writes to a range, or reads a range
+   * that another node has written.
+   */
+  RANGE_LOCKS
+}

@@ -1,0 +1,175 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * This node's cached copy of one store entry, together with whether the copy may be stale. Each
+ * change notification raises the minimum version that the stored entry can have, and the copy is
+ * stale if its version is lower. This node knows the versions that its own commits produce, so
+ * those commits require no read. A deleted and recreated entry starts again at version 0; see
+ * {@link LockRecordCleaner}.
+ */
+final class CachedStoreEntry<T> {
+  /** The version of an entry that does not exist. A newly created entry has version 0. */
+  static final int ABSENT = EntryVersions.NONE;
+
+  /** A decoder for the stored bytes. */
+  interface Decoder<T> {
+    T decode(Bytes bytes) throws MalformedRecordException;
+  }
+
+  private final LockspaceMember member;
+  private final String path;
+  private final Decoder<T> decoder;
+  private final T none;
+  private final List<Runnable> waiting = new ArrayList<>();
+  private T content;
+  private boolean wasRead;
+  private int version = ABSENT;
+  private int atLeast = ABSENT;
+  private int invalidations;
+  private int invalidationsRead;
+  private int writes;
+  private boolean reading;
+
+  /**
+   * Creates an empty cache for an entry.
+   *
+   * @param none the content that is assumed while the entry does not exist
+   */
+  CachedStoreEntry(LockspaceMember member, String path, Decoder<T> decoder, T none) {
+    this.member = member;
+    this.path = path;
+    this.decoder = decoder;
+    this.none = none;
+    this.content = none;
+  }
+
+  /**
+   * Reads an entry once. Fails with a {@link StoreException} on an error, or if the entry is
+   * malformed.
+   */
+  static <T> CompletableFuture<Optional<T>> once(Store store, String path, Decoder<T> decoder) {
+    return store
+        .read(path)
+        .thenCompose(entry -> {
+          try {
+            return CompletableFuture.completedFuture(
+                entry.isPresent()
+                    ? Optional.of(decoder.decode(entry.get().data()))
+                    : Optional.empty());
+          } catch (MalformedRecordException e) {
+            return CompletableFuture.failedFuture(new StoreException(path + ": " + e.getMessage()));
+          }
+        });
+  }
+
+  String path() {
+    return path;
+  }
+
+  T content() {
+    return content;
+  }
+
+  int version() {
+    return version;
+  }
+
+  /** Returns whether the cached content reflects every known change. */
+  boolean isFresh() {
+    return wasRead
+        && invalidationsRead == invalidations
+        && !EntryVersions.isBefore(version, atLeast);
+  }
+
+  boolean wasRead() {
+    return wasRead;
+  }
+
+  /** Records that a change was reported. */
+  void changed() {
+    atLeast = EntryVersions.next(EntryVersions.isBefore(atLeast, version) ? version : atLeast);
+  }
+
+  /** Marks the copy as stale, because changes may have been missed. */
+  void invalidate() {
+    invalidations++;
+  }
+
+  /** Records the content that this node's commit has written. */
+  void wrote(T next) {
+    writes++;
+    content = next;
+    version = EntryVersions.next(version);
+    wasRead = true;
+    invalidationsRead = invalidations;
+  }
+
+  /**
+   * Returns the operation that writes the given data, provided that the entry is still at the
+   * cached version.
+   */
+  StoreOp write(Bytes data) {
+    return version == ABSENT
+        ? new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT)
+        : new StoreOp.Put(path, data, version);
+  }
+
+  /** Rereads the entry, and then runs the continuation. */
+  void read(Runnable then) {
+    waiting.add(then);
+    if (!reading) {
+      reading = true;
+      read(true);
+    }
+  }
+
+  private void read(boolean mayRepeat) {
+    int doubtsBefore = invalidations;
+    int writesBefore = writes;
+    member.onResult(
+        member.store().read(path),
+        entry -> {
+          take(entry, writes != writesBefore);
+          invalidationsRead = Math.max(invalidationsRead, doubtsBefore);
+          if (invalidationsRead != invalidations
+              || (EntryVersions.isBefore(version, atLeast) && mayRepeat)) {
+            read(invalidationsRead != invalidations);
+          } else {
+            atLeast = version;
+            reading = false;
+            List<Runnable> ready = List.copyOf(waiting);
+            waiting.clear();
+            ready.forEach(Runnable::run);
+          }
+        });
+  }
+
+  private void take(Optional<StoreEntry> entry, boolean mayBeOlder) {
+    int found = entry.map(StoreEntry::version).orElse(ABSENT);
+    if (mayBeOlder && EntryVersions.isBefore(found, version)) {
+      return;
+    }
+    try {
+      content = entry.isPresent() ? decoder.decode(entry.get().data()) : none;
+    } catch (MalformedRecordException e) {
+      member.halt(
+          "%s, version %d: %s; it was written by another program or another version of this one"
+              .formatted(path, found, e.getMessage()));
+      return;
+    }
+    version = found;
+    wasRead = true;
+  }
+}

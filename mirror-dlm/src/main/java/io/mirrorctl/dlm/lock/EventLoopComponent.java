@@ -1,0 +1,155 @@
+package io.mirrorctl.dlm.lock;
+
+import com.google.common.base.Throwables;
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.OutcomeUnknownException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+import java.util.function.Function;
+
+/**
+ * A base class for a component whose tasks run on an event loop until the component has ended. This
+ * class defines how errors in those tasks are handled.
+ */
+abstract class EventLoopComponent {
+  private final Loop loop;
+
+  EventLoopComponent(Loop loop) {
+    this.loop = loop;
+  }
+
+  /** Returns whether the component has ended and runs no more tasks. */
+  abstract boolean isEnded();
+
+  /** Ends the component because the store has failed or contains invalid data. */
+  abstract void halt(String reason);
+
+  /** Ends the component because the check of this node's membership has failed. */
+  abstract void membershipRevoked(String found);
+
+  abstract Store store();
+
+  final Loop loop() {
+    return loop;
+  }
+
+  final void onLoop(Runnable task) {
+    loop.hop(task);
+  }
+
+  /**
+   * Runs a callback that a user of the component supplied. Any exception is rethrown on the event
+   * loop rather than in the caller.
+   */
+  final void runCallback(Runnable callback) {
+    try {
+      callback.run();
+    } catch (RuntimeException | Error e) {
+      loop.execute(() -> {
+        throw e;
+      });
+    }
+  }
+
+  /**
+   * Runs a task unless the component has ended, and reports exceptions that a future would
+   * otherwise swallow.
+   */
+  final void guarded(Runnable task) {
+    if (!isEnded()) {
+      runCallback(task);
+    }
+  }
+
+  /** Continues with the result of a read, unless the component has ended by then. */
+  final <T> void onResult(CompletableFuture<T> future, Consumer<T> then) {
+    onResult(
+        future,
+        then,
+        () -> {
+          throw new IllegalStateException("the outcome of a read is unknown");
+        });
+  }
+
+  /**
+   * Continues with the result of a commit, unless the component has ended by then.
+   *
+   * @param unknown runs if it is unknown whether the commit was applied
+   */
+  final <T> void onResult(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
+    Background.onCompletion(
+        future,
+        (answer, failure) ->
+            guarded(() -> {
+              if (failure == null) {
+                then.accept(answer);
+              } else if (OutcomeUnknownException.isCauseOf(failure)) {
+                unknown.run();
+              } else {
+                halt(storeCause(failure).getMessage());
+              }
+            }));
+  }
+
+  /**
+   * Commits operations, and continues with the result unless the component has ended by then.
+   *
+   * @param ops the operations, the first of which is the check of this node's membership
+   * @param what describes the commit in the message if that check fails, as in "leaving lockspace
+   *     a"
+   * @param refused called if another operation fails
+   * @param unknown runs if it is unknown whether the commit was applied
+   */
+  final void commit(
+      List<StoreOp> ops,
+      String what,
+      Runnable done,
+      Consumer<CommitResult.Refused> refused,
+      Runnable unknown) {
+    onResult(
+        store().commit(ops),
+        result -> {
+          switch (result) {
+            case CommitResult.Committed _ -> done.run();
+            case CommitResult.Refused part when part.index() == 0 ->
+                membershipRevoked(what + " was refused");
+            case CommitResult.Refused part -> refused.accept(part);
+          }
+        },
+        unknown);
+  }
+
+  /**
+   * Reads several entries concurrently, and continues with a map of them by name, in the same
+   * order.
+   */
+  final void readAll(
+      List<String> names,
+      Function<String, String> path,
+      Consumer<Map<String, Optional<StoreEntry>>> then) {
+    Map<String, CompletableFuture<Optional<StoreEntry>>> reads = new LinkedHashMap<>();
+    names.forEach(name -> reads.put(name, store().read(path.apply(name))));
+    onResult(
+        CompletableFuture.allOf(reads.values().toArray(CompletableFuture[]::new)),
+        _ -> then.accept(Maps.transformValues(reads, CompletableFuture::join)));
+  }
+
+  /** Returns the store's own exception rather than its underlying cause. */
+  private static Throwable storeCause(Throwable failure) {
+    return Throwables.getCausalChain(failure).stream()
+        .filter(StoreException.class::isInstance)
+        .findFirst()
+        .orElse(Throwables.getRootCause(failure));
+  }
+}

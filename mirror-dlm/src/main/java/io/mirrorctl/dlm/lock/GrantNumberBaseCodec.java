@@ -1,0 +1,36 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.store.Bytes;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+
+/**
+ * The encoder and decoder of the grant number base. A grant number is the sum of this base and a
+ * lock record's version. The base increases when records are deleted or recreated, so that no
+ * number is used twice; see docs/reference/formats.md.
+ */
+final class GrantNumberBaseCodec {
+  private static final int VERSION = 1;
+  private static final int BYTES = 16;
+
+  private GrantNumberBaseCodec() {}
+
+  static Bytes encode(long first) {
+    return Bytes.of(
+        ByteBuffer.allocate(BYTES)
+            .order(ByteOrder.LITTLE_ENDIAN)
+            .putLong(VERSION)
+            .putLong(first)
+            .flip());
+  }
+
+  static Long decode(Bytes bytes) throws MalformedRecordException {
+    var in = new BinaryRecordReader(bytes);
+    in.expect("version", VERSION, in.u31("version"));
+    in.expect("padding", 0, in.u31("padding"));
+    long first = in.u63("first number");
+    in.end();
+    return first;
+  }
+}

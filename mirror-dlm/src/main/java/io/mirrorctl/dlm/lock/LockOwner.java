@@ -1,0 +1,14 @@
+package io.mirrorctl.dlm.lock;
+
+/**
+ * The owner of a lock, which is the lockspace member in one slot.
+ *
+ * @param slot the slot in the lockspace, counted from 0
+ * @param incarnation the incarnation of the node in that slot; see {@link Standing#incarnation}
+ */
+public record LockOwner(int slot, long incarnation) {
+  @Override
+  public String toString() {
+    return "slot " + slot + " (incarnation " + incarnation + ")";
+  }
+}

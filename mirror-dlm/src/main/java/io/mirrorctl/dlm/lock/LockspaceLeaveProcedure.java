@@ -1,0 +1,84 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** The procedure that releases all locks of a member that is leaving the lockspace, in batches. */
+final class LockspaceLeaveProcedure {
+  private static final int BATCH = 32;
+
+  private final LockspaceMember member;
+  private final List<HeldLock> locks;
+  private final Runnable done;
+
+  LockspaceLeaveProcedure(LockspaceMember member, List<HeldLock> locks, Runnable done) {
+    this.member = member;
+    this.locks = locks.stream().filter(lock -> lock.record().wasRead()).toList();
+    this.done = done;
+  }
+
+  void start() {
+    unlock(0);
+  }
+
+  private void unlock(int from) {
+    if (from >= locks.size()) {
+      done.run();
+    } else {
+      member.whenReady(() -> read(from, locks.subList(from, Math.min(locks.size(), from + BATCH))));
+    }
+  }
+
+  private void read(int from, List<HeldLock> batch) {
+    batch.forEach(lock -> lock.record().invalidate());
+    HeldLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
+  }
+
+  private void commit(int from, List<HeldLock> batch) {
+    List<StoreOp> ops = new ArrayList<>();
+    Map<HeldLock, LockRecord> left = new LinkedHashMap<>();
+    ops.add(member.standing().check());
+    ops.add(member.viewCheck());
+    for (HeldLock lock : batch) {
+      LockRecord record = lock.record().content();
+      LockRecord without =
+          GrantQueue.apply(
+                  record,
+                  member.owner(),
+                  member.runs().next(),
+                  new LockOp.Unlock(Optional.empty()),
+                  member.wallMillis())
+              .record();
+      if (!without.equals(record)) {
+        ops.add(LockCommitPlan.write(lock.record(), without.at(member.generation())));
+        left.put(lock, without.at(member.generation()));
+      }
+    }
+    if (ops.size() == 2) {
+      unlock(from + BATCH);
+      return;
+    }
+    member.commit(
+        ops,
+        "leaving lockspace " + member.name(),
+        () -> {
+          left.forEach((lock, record) ->
+              member
+                  .sweep()
+                  .wrote(lock.resource(), record, EntryVersions.next(lock.record().version())));
+          unlock(from + BATCH);
+        },
+        refused -> {
+          if (refused.index() == 1) {
+            member.viewMoved();
+          }
+          unlock(from);
+        },
+        () -> unlock(from));
+  }
+}

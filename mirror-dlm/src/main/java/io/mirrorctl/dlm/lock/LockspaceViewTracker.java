@@ -1,0 +1,215 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.ViewRecord.Event;
+import java.util.List;
+
+/** Tracks the lockspace's view, and reports its events to the listener in order. */
+final class LockspaceViewTracker {
+  /** The placeholder for an unknown version, which is outside the range of real versions. */
+  private static final long UNKNOWN = Long.MIN_VALUE;
+
+  private final LockspaceMember member;
+  private final LockspaceListener listener;
+  private final CachedStoreEntry<ViewRecord> view;
+  private final CachedStoreEntry<Long> numbers;
+  private final OnDemandWatch watching;
+  private final LockPurge recovery;
+  private long delivered = Long.MAX_VALUE;
+  private long prepared;
+  private boolean delivering;
+
+  /**
+   * The version of the view to which the cached base for grant numbers belongs. The base changes
+   * only together with the view.
+   */
+  private long numbersOf = UNKNOWN;
+
+  private long lastNumbers;
+
+  LockspaceViewTracker(
+      LockspaceMember member, LockspaceListener listener, LockspaceSettings settings) {
+    this.member = member;
+    this.listener = listener;
+    view =
+        new CachedStoreEntry<>(
+            member, member.paths().view(), ViewRecordCodec::decode, ViewRecord.first(settings));
+    numbers =
+        new CachedStoreEntry<>(member, member.paths().numbers(), GrantNumberBaseCodec::decode, 0L);
+    watching = new OnDemandWatch(member, view.path(), this::changed, this::refresh);
+    recovery = new LockPurge(member, this);
+  }
+
+  CachedStoreEntry<ViewRecord> tracked() {
+    return view;
+  }
+
+  ViewRecord now() {
+    return view.content();
+  }
+
+  /** Returns the base that is added to the versions of records to obtain grant numbers. */
+  CachedStoreEntry<Long> numbers() {
+    return numbers;
+  }
+
+  /**
+   * Returns whether the view and its grant number base are known, and no member is being purged.
+   */
+  boolean isSettled() {
+    return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();
+  }
+
+  void start() {
+    watching.enable();
+  }
+
+  void stop() {
+    watching.drop();
+    recovery.stop();
+  }
+
+  /** Starts notifying the listener of the events after the given generation. */
+  void deliverAfter(long generation) {
+    delivered = generation;
+    prepared = generation;
+  }
+
+  private void changed() {
+    view.changed();
+    view.read(this::accept);
+  }
+
+  /** Rereads the view, because the cached copy may be stale. */
+  void refresh() {
+    view.invalidate();
+    view.read(this::accept);
+  }
+
+  /** Records the view that this node's commit has written. */
+  void wrote(ViewRecord next) {
+    boolean known = numbersOf == view.version();
+    view.wrote(next);
+    numbersOf = known ? view.version() : UNKNOWN;
+  }
+
+  /**
+   * Records that this node's commit has deleted records and written the given grant number base.
+   */
+  void removed(long next) {
+    numbers.wrote(next);
+    wrote(now());
+    renumber();
+    accept();
+  }
+
+  private void renumber() {
+    if (numbers.content() != lastNumbers) {
+      lastNumbers = numbers.content();
+      member.recordsWereRemoved();
+    }
+  }
+
+  private void readNumbers() {
+    int version = view.version();
+    numbers.invalidate();
+    numbers.read(() -> {
+      numbersOf = version;
+      renumber();
+      accept();
+    });
+  }
+
+  /**
+   * Processes the cached view: notifies the listener of new events, continues any purge, and
+   * resumes waiting tasks. Rereads the view if the cached copy is stale.
+   */
+  void accept() {
+    if (member.isEnded() || delivering) {
+      return;
+    }
+    member.publishView(view.content());
+    if (member.isJoined()) {
+      delivering = true;
+      deliver();
+      delivering = false;
+    }
+    if (member.isEnded()) {
+      return;
+    }
+    if (view.isFresh()) {
+      recovery.step();
+      if (numbersOf == view.version()) {
+        member.wake();
+      } else {
+        readNumbers();
+      }
+    } else {
+      view.read(this::accept);
+    }
+  }
+
+  /** Checks whether any of the nodes that have left the cluster are members of the lockspace. */
+  void nodesGone() {
+    if (view.isFresh()) {
+      recovery.step();
+    }
+  }
+
+  private void deliver() {
+    ViewRecord now = view.content();
+    if (now.slotOf(member.owner().incarnation()).isEmpty()) {
+      if (member.isLeaving()) {
+        return;
+      }
+      member.membershipRevoked(
+          "%s is no longer a member of lockspace %s, generation %d"
+              .formatted(member.owner(), member.name(), now.generation()));
+      return;
+    }
+    if (now.generation() - delivered > ViewRecord.LOG_GENERATIONS) {
+      member.membershipRevoked(
+          "lockspace %s went from generation %d to %d while this node was stalled; events are kept only for the last %d"
+              .formatted(member.name(), delivered, now.generation(), ViewRecord.LOG_GENERATIONS));
+      return;
+    }
+    List<Event> log = now.log();
+    for (int i = 0; i < log.size() && !member.isEnded(); i++) {
+      Event event = log.get(i);
+      if (event.generation() > delivered) {
+        boolean last = i + 1 == log.size() || log.get(i + 1).generation() > event.generation();
+        notifyListener(event, last);
+        delivered = last ? event.generation() : delivered;
+      }
+    }
+    if (now.isRecovering()) {
+      prepare(now.generation() + 1);
+    }
+  }
+
+  private void prepare(long generation) {
+    if (prepared < generation) {
+      prepared = generation;
+      member.keptLocks().close();
+      member.runCallback(() -> listener.prep(generation));
+    }
+  }
+
+  private void notifyListener(Event event, boolean last) {
+    long generation = event.generation();
+    int slot = event.slot();
+    int node = event.node();
+    switch (event.kind()) {
+      case JOINED -> member.runCallback(() -> listener.joined(slot, node, generation));
+      case LEFT -> member.runCallback(() -> listener.left(slot, node, false, generation));
+      case LEFT_WITH_WORK -> member.runCallback(() -> listener.left(slot, node, true, generation));
+      case FREED -> member.runCallback(() -> listener.freed(slot, generation));
+      case DIED -> {
+        prepare(generation);
+        member.runCallback(() -> listener.slot(slot, node, generation));
+        if (last) {
+          member.runCallback(() -> listener.done(generation));
+        }
+      }
+    }
+  }
+}

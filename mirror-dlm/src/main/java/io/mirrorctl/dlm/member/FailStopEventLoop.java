@@ -1,0 +1,89 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Loop;
+import java.time.Duration;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import java.util.function.BiConsumer;
+import java.util.function.Consumer;
+
+/**
+ * A wrapper around the event loop that handles unexpected exceptions for one membership. An
+ * exception from a task or continuation ends the membership and is then passed to the loop's own
+ * handler. A future would otherwise swallow the exception.
+ */
+final class FailStopEventLoop implements Executor {
+  private final Loop loop;
+  private final Consumer<Throwable> bug;
+
+  FailStopEventLoop(Loop loop, Consumer<Throwable> bug) {
+    this.loop = loop;
+    this.bug = bug;
+  }
+
+  /** Runs the task as {@link Loop#hop} does, and ends the membership if the task throws. */
+  void hop(Runnable task) {
+    loop.hop(() -> run(task));
+  }
+
+  @Override
+  public void execute(Runnable task) {
+    loop.execute(() -> run(task));
+  }
+
+  Loop.Timer after(Duration delay, Runnable task) {
+    return loop.after(delay, () -> run(task));
+  }
+
+  /**
+   * Runs {@code next} as soon as the stage completes, on the completing thread. Use this only for
+   * stages that complete on this loop.
+   */
+  <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
+    Background.onCompletion(stage, (result, failure) -> run(() -> next.accept(result, failure)));
+  }
+
+  /**
+   * Runs {@code next} when the stage completes. The stage must not fail; a failure is treated as a
+   * bug.
+   */
+  <T> void when(CompletionStage<T> stage, Consumer<T> next) {
+    when(
+        stage,
+        (result, failure) -> {
+          if (failure == null) {
+            next.accept(result);
+          } else {
+            bug(failure);
+          }
+        });
+  }
+
+  /**
+   * Schedules {@code next} as a task on this loop when the stage completes. Use this for stages
+   * that may complete on another thread.
+   */
+  <T> void then(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
+    Background.onCompletion(
+        stage, (result, failure) -> execute(() -> next.accept(result, failure)));
+  }
+
+  private void run(Runnable task) {
+    try {
+      task.run();
+    } catch (RuntimeException | Error e) {
+      bug(e);
+    }
+  }
+
+  private void bug(Throwable thrown) {
+    bug.accept(thrown);
+    loop.execute(() -> {
+      if (thrown instanceof Error error) {
+        throw error;
+      }
+      throw new IllegalStateException(thrown);
+    });
+  }
+}

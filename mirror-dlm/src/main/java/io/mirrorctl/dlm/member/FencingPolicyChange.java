@@ -1,0 +1,96 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
+import io.mirrorctl.dlm.member.Diagnostics.Agent;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Collectors;
+
+/**
+ * A request to change whether the cluster requires fencing. The change starts a regroup, so that no
+ * node failure is handled under two different settings.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+record FencingPolicyChange(ClusterMember member, boolean required) {
+
+  /**
+   * Computes the change for the given view. If nothing has to change, the returned attempt contains
+   * the unchanged view and the result for the caller.
+   */
+  Attempt<ServiceResult> attempt(ClusterView now) {
+    FencingPolicy fencing = member.link().fencing();
+    if (!fencing.isKnown()) {
+      return new Attempt<>(
+          now, new ServiceResult.Transient("it is not known yet whether fencing is required"));
+    }
+    String rule = required ? "fencing is required" : "fencing is not required";
+    if (fencing.isRequired() == required) {
+      return new Attempt<>(now, new ServiceResult.Done(now.epoch(), rule + ", as before"));
+    }
+    Optional<ServiceResult> obstacle =
+        member
+            .services()
+            .regroupRejection(now)
+            .or(() -> required ? Optional.empty() : unfenced(now).or(() -> agents(now)));
+    if (obstacle.isPresent()) {
+      return new Attempt<>(now, obstacle.get());
+    }
+    ClusterView next = RegroupRules.begin(now, Set.of(), Optional.empty(), rule + " from now on");
+    return new Attempt<>(
+        next,
+        List.of(fencing.change(required)),
+        new ServiceResult.Done(next.epoch(), rule + " from now on"));
+  }
+
+  /** Converts the outcome of the view change to the result of the request. */
+  ServiceResult answer(Outcome<ServiceResult> outcome) {
+    return switch (outcome) {
+      case Outcome.Done<ServiceResult>(var answer) -> answer;
+      case Outcome.Refused<ServiceResult> _ ->
+          new ServiceResult.Transient(
+              "another request changed the fencing setting at the same time");
+      case Outcome.Over<ServiceResult>() -> member.services().notMember();
+    };
+  }
+
+  /**
+   * Returns a transient refusal if a dead member has not been fenced yet. Disabling the fencing
+   * requirement would allow that member to be removed without a fence.
+   */
+  private Optional<ServiceResult> unfenced(ClusterView now) {
+    return now.members().stream()
+        .filter(member.link().deaths()::isUnfenced)
+        .findFirst()
+        .map(
+            dead -> new ServiceResult.Transient(dead.id() + " is dead and has to be fenced first"));
+  }
+
+  /**
+   * Returns a refusal if any node has, or may have, a fence agent. Fencing stays required while
+   * such a node is a member.
+   */
+  private Optional<ServiceResult> agents(ClusterView now) {
+    PeerLiveness peers = member.link().peers();
+    if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
+      return Optional.of(
+          new ServiceResult.Transient("it is not known yet whether any node has a fence agent"));
+    }
+    List<Incarnation> agents =
+        now.active().stream()
+            .filter(id ->
+                peers.record(id).filter(record -> record.fenceAgent() == Agent.YES).isPresent())
+            .toList();
+    return agents.isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            new ServiceResult.Refused(
+                "fencing stays required while a node has a fence agent, and these nodes"
+                    + " have one: "
+                    + agents.stream()
+                        .map(Incarnation::toString)
+                        .collect(Collectors.joining(", "))));
+  }
+}

@@ -1,0 +1,214 @@
+package io.mirrorctl.dlm.message;
+
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.JoinOutcome;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.LockspaceListener;
+import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Membership;
+import io.mirrorctl.dlm.member.ServiceResult;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+
+/**
+ * The wiring between a lockspace, its broadcast channel and the node's cluster membership.
+ *
+ * <ul>
+ *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
+ *       above.
+ *   <li>A member that delays a message too long is ejected from the cluster. The ejection applies
+ *       to the incarnation that holds the slot, never to a later incarnation of the same node.
+ *   <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes,
+ *       or if its participation in the lockspace has ended. Halting stops the node's I/O and causes
+ *       its locks to be purged.
+ *   <li>The lockspace is notified when members have left or died, and when this incarnation ends.
+ * </ul>
+ *
+ * <p>A binding serves one lockspace. No method blocks; all work runs on the event loop that the
+ * membership and the lockspace share.
+ */
+public final class BroadcastChannelWiring {
+  private static final System.Logger LOG = DlmLogger.of(BroadcastChannelWiring.class);
+
+  /** The delay before retrying an ejection request that did not reach the ZooKeeper servers. */
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
+
+  private final Membership membership;
+  private final Lockspace.Node node;
+  private final LockspaceListener above;
+  private final MessageListener receiver;
+  private final Set<Incarnation> ejecting = new HashSet<>();
+  private volatile Optional<LockspaceChannel> joined = Optional.empty();
+
+  /**
+   * Creates a binding for a lockspace that has not been joined yet.
+   *
+   * @param node the local node, with the standing, the session and the event loop of the membership
+   * @param above the listener that is notified, after the channel, when members join or leave
+   * @param receiver the listener that applies the messages
+   */
+  public BroadcastChannelWiring(
+      Membership membership,
+      Lockspace.Node node,
+      LockspaceListener above,
+      MessageListener receiver) {
+    this.membership = membership;
+    this.node = node;
+    this.above = above;
+    this.receiver = receiver;
+  }
+
+  /**
+   * Joins the lockspace. If the outcome is {@link JoinOutcome.Joined}, {@link #channel} returns the
+   * broadcast channel. The caller must then call {@link BroadcastChannel#join} before the channel
+   * takes part in messaging.
+   *
+   * @param limit the answer timeout; see {@link BroadcastChannel#of}
+   */
+  public CompletableFuture<JoinOutcome> join(
+      String name, LockspaceSettings settings, Duration limit) {
+    return Lockspace.join(node, name, settings, new Forwarding())
+        .thenApply(outcome -> {
+          if (outcome instanceof JoinOutcome.Joined(Lockspace lockspace)) {
+            open(lockspace, limit);
+          }
+          return outcome;
+        });
+  }
+
+  private void open(Lockspace lockspace, Duration limit) {
+    var channel = BroadcastChannel.of(lockspace, node.loop(), limit, new Reporting());
+    joined = Optional.of(new LockspaceChannel(lockspace, channel));
+    membership.onViewChange(lockspace::nodesGone);
+    lockspace.nodesGone();
+  }
+
+  /** Returns the lockspace and its channel. The lockspace must have been joined. */
+  public LockspaceChannel channel() {
+    Invariant.check(joined.isPresent(), "the lockspace is not joined");
+    return joined.get();
+  }
+
+  private void channel(Consumer<BroadcastChannel> told) {
+    joined.ifPresent(both -> told.accept(both.channel()));
+  }
+
+  private void eject(int slot, String reason) {
+    incarnation(slot).filter(ejecting::add).ifPresent(victim -> eject(slot, victim, reason));
+  }
+
+  private Optional<Incarnation> incarnation(int slot) {
+    return channel().lockspace().view().slots().get(slot)
+            instanceof SlotState.Member(int number, long incarnation)
+        ? Optional.of(new Incarnation(number, incarnation))
+        : Optional.empty();
+  }
+
+  private void eject(int slot, Incarnation victim, String reason) {
+    LOG.log(Level.WARNING, "lockspace {0}: ejecting {1}: {2}", name(), victim, reason);
+    Background.onSuccess(
+        membership.eject(victim, Membership.Vouch.NO, reason),
+        result -> node.loop().hop(() -> onEjectResult(slot, victim, reason, result)));
+  }
+
+  private void onEjectResult(int slot, Incarnation victim, String reason, ServiceResult result) {
+    if (result instanceof ServiceResult.Transient) {
+      Loop.Timer _ =
+          node.loop()
+              .after(
+                  RETRY_DELAY,
+                  () -> {
+                    if (incarnation(slot).equals(Optional.of(victim))) {
+                      eject(slot, victim, reason);
+                    }
+                  });
+    } else {
+      // If the member is still present later, the channel requests the ejection again.
+      ejecting.remove(victim);
+    }
+  }
+
+  private String name() {
+    return channel().lockspace().name();
+  }
+
+  /** The listener for the channel's callbacks. */
+  private final class Reporting implements ChannelListener {
+    @Override
+    public CompletableFuture<Answer> receive(Envelope envelope) {
+      return receiver.receive(envelope);
+    }
+
+    @Override
+    public void eject(int slot, String reason) {
+      BroadcastChannelWiring.this.eject(slot, reason);
+    }
+
+    @Override
+    public void halt(String reason) {
+      membership.halt("lockspace %s: %s".formatted(name(), reason));
+    }
+  }
+
+  /** The listener for the lockspace's callbacks. */
+  private final class Forwarding implements LockspaceListener {
+    @Override
+    public boolean takesOver() {
+      return above.takesOver();
+    }
+
+    @Override
+    public void prep(long generation) {
+      channel(channel -> channel.prep(generation));
+      above.prep(generation);
+    }
+
+    @Override
+    public void slot(int slot, int number, long generation) {
+      channel(channel -> channel.slot(slot, number, generation));
+      above.slot(slot, number, generation);
+    }
+
+    @Override
+    public void done(long generation) {
+      channel(channel -> channel.done(generation));
+      above.done(generation);
+    }
+
+    @Override
+    public void joined(int slot, int number, long generation) {
+      channel(channel -> channel.joined(slot, number, generation));
+      above.joined(slot, number, generation);
+    }
+
+    @Override
+    public void left(int slot, int number, boolean needsTakeover, long generation) {
+      channel(channel -> channel.left(slot, number, needsTakeover, generation));
+      above.left(slot, number, needsTakeover, generation);
+    }
+
+    @Override
+    public void freed(int slot, long generation) {
+      channel(channel -> channel.freed(slot, generation));
+      above.freed(slot, generation);
+    }
+
+    @Override
+    public void halted(String reason) {
+      channel(channel -> channel.halted(reason));
+      // Halt before notifying the layer above, because no write is allowed from this point on.
+      membership.halt("the node's lockspace has halted: " + reason);
+      above.halted(reason);
+    }
+  }
+}

@@ -1,0 +1,19 @@
+package io.mirrorctl.dlm.message;
+
+/**
+ * The failures of member disks that the receivers of a {@link ClusterMessage.DiskOperationGate}
+ * report.
+ *
+ * @param failing the numbers of the members that are failing on the receivers as well
+ * @param missed whether a write did not reach every member, in which case the change of members
+ *     must not mark any member as in sync
+ */
+public record MemberFailureReport(Bits256 failing, boolean missed) {
+  /** A report without failures. */
+  public static final MemberFailureReport NONE = new MemberFailureReport(Bits256.NONE, false);
+
+  /** Returns the union of this report and the other report. */
+  MemberFailureReport or(MemberFailureReport other) {
+    return new MemberFailureReport(failing.or(other.failing), missed || other.missed);
+  }
+}

@@ -1,0 +1,37 @@
+package io.mirrorctl.dlm.message;
+
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.store.Bytes;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+
+/**
+ * A receiver's answer to a message, together with that message's sequence number. The answer is
+ * stored as the note of the receiver's lock entry on its {@code ack} resource; see
+ * docs/reference/formats.md.
+ */
+record SequencedAcknowledgement(int sequence, Answer answer) {
+  private static final int AT_ANSWER = 4;
+
+  Bytes encode() {
+    Bytes said = Answer.encode(answer);
+    ByteBuffer b = ByteBuffer.allocate(AT_ANSWER + said.size()).order(ByteOrder.LITTLE_ENDIAN);
+    return Bytes.of(b.putInt(sequence).put(said.buffer()).flip());
+  }
+
+  /** Returns whether the note is a reply to the message with the given sequence number. */
+  static boolean isReplyTo(int sequence, Bytes note) {
+    return note.size() >= AT_ANSWER
+        && note.buffer().order(ByteOrder.LITTLE_ENDIAN).getInt(0) == sequence;
+  }
+
+  /** Decodes the answer from a note that is a reply. */
+  static Answer answer(Bytes note) {
+    return Answer.decode(Bytes.of(note.buffer().position(AT_ANSWER)));
+  }
+
+  /** Returns the number of bytes in a note that are available for the answer. */
+  static int maxAnswerBytes() {
+    return LockRequest.NOTE_BYTES - AT_ANSWER;
+  }
+}

@@ -1,0 +1,175 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import com.google.common.collect.HashMultimap;
+import com.google.common.collect.SetMultimap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import org.apache.zookeeper.AddWatchMode;
+import org.apache.zookeeper.AsyncCallback.VoidCallback;
+import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.KeeperException.Code;
+import org.apache.zookeeper.Op;
+import org.apache.zookeeper.WatchedEvent;
+import org.apache.zookeeper.Watcher;
+import org.apache.zookeeper.Watcher.Event.EventType;
+import org.apache.zookeeper.Watcher.Event.KeeperState;
+import org.apache.zookeeper.Watcher.WatcherType;
+import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.proto.CreateRequest;
+
+/**
+ * The current session of an application's ZooKeeper client. The session outlives the store, so
+ * closing the store removes its ephemeral znodes and watches explicitly.
+ *
+ * <p>Once this store has tried to create an ephemeral znode at a path, no other store may create an
+ * ephemeral znode at that path.
+ */
+final class ExternalZooKeeperSession implements SessionHandle {
+  private static final Executor RETRY =
+      CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
+  private static final VoidCallback IGNORED = (_, _, _) -> {};
+
+  /**
+   * Identifies a watch on the server. The server keeps one watch per session and znode, so only the
+   * last store that uses the watch may remove it.
+   */
+  private record ServerWatch(long session, String znode) {}
+
+  private static final SetMultimap<ServerWatch, ExternalZooKeeperSession> WATCH_USERS =
+      HashMultimap.create();
+
+  private final ZooKeeper session;
+  private final long sessionId;
+  private final String servers;
+  private final SetMultimap<String, Watcher> watchers = HashMultimap.create();
+  private final Set<String> ephemerals = new LinkedHashSet<>();
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
+  private volatile Consumer<WatchedEvent> listener = _ -> {};
+  private boolean closing;
+
+  ExternalZooKeeperSession(ZooKeeper session, String servers) {
+    this.session = session;
+    this.sessionId = session.getSessionId();
+    this.servers = servers;
+  }
+
+  /**
+   * Subscribes to session events by watching an unused path. Unlike Curator's listeners, a watcher
+   * receives these events in order with the replies, and only for this session.
+   */
+  void subscribe(String unusedPath) throws KeeperException {
+    var reply = new CompletableFuture<Integer>();
+    addWatch(
+        unusedPath,
+        event -> listener.accept(event),
+        AddWatchMode.PERSISTENT,
+        (code, _, _) -> reply.complete(code));
+    Code code = Code.get(reply.join());
+    if (code != Code.OK) {
+      close();
+      throw KeeperException.create(code, unusedPath);
+    }
+  }
+
+  @Override
+  public ZooKeeper session() {
+    return session;
+  }
+
+  @Override
+  public String servers() {
+    return servers;
+  }
+
+  @Override
+  public void setEventListener(Consumer<WatchedEvent> events) {
+    listener = events;
+    if (!session.getState().isAlive()) {
+      events.accept(new WatchedEvent(EventType.None, KeeperState.Expired, null));
+    }
+  }
+
+  @Override
+  public synchronized void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
+    if (closing) {
+      answer.of(Code.SESSIONEXPIRED.intValue(), 0, null);
+      return;
+    }
+    for (Op part : parts) {
+      if (part.toRequestRecord() instanceof CreateRequest create
+          && create.getFlags() == CreateMode.EPHEMERAL.toFlag()) {
+        ephemerals.add(part.getPath());
+      }
+    }
+    session.multi(parts, (code, _, _, results) -> answer.of(code, 0, results), null);
+  }
+
+  @Override
+  public synchronized void addWatch(
+      String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered) {
+    if (closing) {
+      answered.processResult(Code.SESSIONEXPIRED.intValue(), znode, null);
+      return;
+    }
+    watchers.put(znode, watcher);
+    synchronized (WATCH_USERS) {
+      WATCH_USERS.put(new ServerWatch(sessionId, znode), this);
+      session.addWatch(znode, watcher, mode, answered, null);
+    }
+  }
+
+  @Override
+  public synchronized void removeWatches(String znode) {
+    var watch = new ServerWatch(sessionId, znode);
+    Set<Watcher> own = watchers.removeAll(znode);
+    synchronized (WATCH_USERS) {
+      if (WATCH_USERS.remove(watch, this) && !WATCH_USERS.containsKey(watch)) {
+        session.removeAllWatches(znode, WatcherType.Any, true, IGNORED, null);
+      } else {
+        own.forEach(
+            watcher -> session.removeWatches(znode, watcher, WatcherType.Any, true, IGNORED, null));
+      }
+    }
+  }
+
+  @Override
+  public synchronized void close() {
+    if (!closing) {
+      closing = true;
+      List.copyOf(watchers.keySet()).forEach(this::removeWatches);
+      delete(List.copyOf(ephemerals));
+    }
+  }
+
+  /**
+   * Deletes znodes from newest to oldest, because an older znode may reserve the names of newer
+   * znodes.
+   */
+  private void delete(List<String> znodes) {
+    if (znodes.isEmpty() || !session.getState().isAlive()) {
+      closed.complete(null);
+      return;
+    }
+    session.delete(
+        znodes.getLast(),
+        -1,
+        (code, _, _) -> {
+          switch (Code.get(code)) {
+            case CONNECTIONLOSS, THROTTLEDOP, SESSIONMOVED -> RETRY.execute(() -> delete(znodes));
+            case null, default -> delete(znodes.subList(0, znodes.size() - 1));
+          }
+        },
+        null);
+  }
+
+  @Override
+  public CompletableFuture<Void> closed() {
+    return closed;
+  }
+}

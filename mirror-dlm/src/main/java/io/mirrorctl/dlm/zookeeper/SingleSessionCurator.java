@@ -1,0 +1,225 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import io.mirrorctl.dlm.store.StoreException;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Consumer;
+import org.apache.curator.framework.CuratorFramework;
+import org.apache.curator.framework.CuratorFrameworkFactory;
+import org.apache.curator.retry.RetryUntilElapsed;
+import org.apache.curator.utils.ZookeeperFactory;
+import org.apache.zookeeper.AddWatchMode;
+import org.apache.zookeeper.AsyncCallback.VoidCallback;
+import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.Op;
+import org.apache.zookeeper.WatchedEvent;
+import org.apache.zookeeper.Watcher;
+import org.apache.zookeeper.Watcher.Event.KeeperState;
+import org.apache.zookeeper.Watcher.WatcherType;
+import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.client.ZKClientConfig;
+
+/**
+ * A Curator client that is bound to one session. Curator receives exactly one ZooKeeper handle, so
+ * that no request can be sent on a later session (CURATOR-604). Curator manages connections and
+ * authentication, and expires the session if the servers have been silent for too long. The end of
+ * the session is reported only to this class, not to Curator.
+ */
+final class SingleSessionCurator implements SessionHandle {
+  private static final int RETRY_PAUSE_MILLIS = 200;
+  private static final int CLOSE_WAIT_MILLIS = 1000;
+
+  private final String servers;
+  private final CuratorFramework curator;
+  private final CompletableFuture<KeeperState> first = new CompletableFuture<>();
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
+  // Guarded by this.
+  private SingleSessionZooKeeper session;
+  private Consumer<WatchedEvent> listener = _ -> {};
+  private boolean over;
+  private boolean closing;
+
+  SingleSessionCurator(ZooKeeperOptions options, ZKClientConfig config, byte[] user) {
+    this.servers = options.connectString();
+    CuratorFrameworkFactory.Builder builder =
+        CuratorFrameworkFactory.builder()
+            .connectString(servers)
+            .sessionTimeoutMs((int) options.sessionTimeout().toMillis())
+            .connectionTimeoutMs((int) options.connectTimeout().toMillis())
+            // This policy applies only to setting up the root; commits bypass Curator.
+            .retryPolicy(new ThrottleAwareRetryPolicy((int) options.connectTimeout().toMillis()))
+            .ensembleTracker(false)
+            .dontUseContainerParents()
+            .canBeReadOnly(false)
+            .maxCloseWaitMs(CLOSE_WAIT_MILLIS)
+            .waitForShutdownTimeoutMs(CLOSE_WAIT_MILLIS)
+            .zkClientConfig(config)
+            .zookeeperFactory(new Factory());
+    if (user.length > 0) {
+      builder.authorization("digest", user);
+    }
+    curator = builder.build();
+  }
+
+  /** A retry policy that also retries requests that overloaded servers have throttled. */
+  private static final class ThrottleAwareRetryPolicy extends RetryUntilElapsed {
+    ThrottleAwareRetryPolicy(int millis) {
+      super(millis, RETRY_PAUSE_MILLIS);
+    }
+
+    @Override
+    public boolean allowRetry(Throwable failure) {
+      return failure instanceof KeeperException.ThrottledOpException || super.allowRetry(failure);
+    }
+  }
+
+  private final class Factory implements ZookeeperFactory {
+    @Override
+    public ZooKeeper newZooKeeper(
+        String connectString, int sessionTimeout, Watcher watcher, boolean canBeReadOnly) {
+      throw new UnsupportedOperationException(
+          "cannot create a ZooKeeper client without a configuration");
+    }
+
+    @Override
+    public ZooKeeper newZooKeeper(
+        String connectString,
+        int sessionTimeout,
+        Watcher curators,
+        boolean canBeReadOnly,
+        ZKClientConfig config)
+        throws IOException {
+      synchronized (SingleSessionCurator.this) {
+        if (session != null) {
+          throw new IllegalStateException(
+              "session 0x%x cannot be replaced by a new session".formatted(session.getSessionId()));
+        }
+        session =
+            new SingleSessionZooKeeper(
+                connectString,
+                sessionTimeout,
+                event -> onEvent(event, curators),
+                canBeReadOnly,
+                config);
+        return session;
+      }
+    }
+  }
+
+  private void onEvent(WatchedEvent event, Watcher curators) {
+    Consumer<WatchedEvent> told;
+    boolean ended;
+    synchronized (this) {
+      told = listener;
+      ended =
+          switch (event.getState()) {
+            case Expired, AuthFailed, Closed -> true;
+            default -> false;
+          };
+      over |= ended;
+    }
+    if (!ended) {
+      // Curator would react to the end of the session by opening a new one.
+      curators.process(event);
+    }
+    told.accept(event);
+    if (event.getState() != KeeperState.Disconnected) {
+      first.complete(event.getState());
+    }
+  }
+
+  @Override
+  public String servers() {
+    return servers;
+  }
+
+  CuratorFramework curator() {
+    return curator;
+  }
+
+  /**
+   * Starts the client and waits for the first response.
+   *
+   * @return SyncConnected or the state that was reported instead; Disconnected if there was no
+   *     response in time
+   */
+  KeeperState start(Duration timeout) throws InterruptedException, StoreException {
+    curator.start();
+    try {
+      return first.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+    } catch (TimeoutException _) {
+      return KeeperState.Disconnected;
+    } catch (ExecutionException e) {
+      throw new StoreException("connecting to %s failed".formatted(servers), e.getCause());
+    }
+  }
+
+  @Override
+  public synchronized SingleSessionZooKeeper session() {
+    return session;
+  }
+
+  /**
+   * Sets the listener for session events. The listener is also notified if the session has already
+   * ended.
+   */
+  @Override
+  public void setEventListener(Consumer<WatchedEvent> events) {
+    boolean late;
+    synchronized (this) {
+      listener = events;
+      late = over;
+    }
+    if (late) {
+      events.accept(new WatchedEvent(Watcher.Event.EventType.None, KeeperState.Expired, null));
+    }
+  }
+
+  /**
+   * Ends the session on a dedicated thread, which keeps the process alive until it has finished.
+   */
+  @Override
+  public void close() {
+    synchronized (this) {
+      if (closing) {
+        return;
+      }
+      closing = true;
+    }
+    Thread.ofPlatform()
+        .name("zookeeper-close")
+        .daemon(false)
+        .start(() -> {
+          try {
+            curator.close();
+          } finally {
+            closed.complete(null);
+          }
+        });
+  }
+
+  @Override
+  public CompletableFuture<Void> closed() {
+    return closed;
+  }
+
+  @Override
+  public void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
+    session().commit(parts, answer);
+  }
+
+  @Override
+  public void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered) {
+    session().addWatch(znode, watcher, mode, answered, null);
+  }
+
+  @Override
+  public void removeWatches(String znode) {
+    session().removeAllWatches(znode, WatcherType.Any, true, (_, _, _) -> {}, null);
+  }
+}

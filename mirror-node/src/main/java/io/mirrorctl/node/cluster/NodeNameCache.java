@@ -1,0 +1,95 @@
+package io.mirrorctl.node.cluster;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+
+/**
+ * A cache of the node names. A number may be reassigned while its node is absent, so the names are
+ * read again when a node joins.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class NodeNameCache {
+  private static final System.Logger LOG = System.getLogger(NodeNameCache.class.getName());
+
+  private volatile Optional<Store> store = Optional.empty();
+  private volatile NodeNumberMap known = NodeNumberMap.NONE;
+
+  /**
+   * Sets the store from which names are read. The store is empty while the node is out of the
+   * cluster.
+   */
+  void use(Optional<Store> now) {
+    store = now;
+  }
+
+  /** Returns the store of the current incarnation, if there is one. */
+  Optional<Store> store() {
+    return store;
+  }
+
+  void learn(NodeNumberMap numbers) {
+    known = numbers;
+  }
+
+  /**
+   * Returns the name of a node, or its number if the name cannot be determined. This method may
+   * block.
+   */
+  String of(int node) {
+    return known.names().containsKey(node) ? known.nameOf(node) : ofNewcomer(node);
+  }
+
+  /**
+   * Returns the name of a node that has just joined, after reading the names again. This method
+   * blocks.
+   */
+  String ofNewcomer(int node) {
+    if (store.isPresent()) {
+      try {
+        return ofMember(node);
+      } catch (IOException e) {
+        LOG.log(Level.WARNING, "the name of node {0} is not known: {1}", node, e.getMessage());
+      }
+    }
+    return known.nameOf(node);
+  }
+
+  /**
+   * Reads the current name of a node in the cluster's view, so that an action addressed by name
+   * cannot hit another node. This method blocks.
+   *
+   * @throws IOException if the name cannot be read
+   */
+  String ofMember(int node) throws IOException {
+    Store from = store.orElseThrow(() -> new IOException("this node is not in the cluster"));
+    known = read(from);
+    return known.nameOf(node);
+  }
+
+  /** Reads all names. This method blocks. */
+  static NodeNumberMap read(Store from) throws IOException {
+    return read(from, Await.DEFAULT_TIMEOUT);
+  }
+
+  /** Reads all names, with the given timeout. */
+  static NodeNumberMap read(Store from, Duration limit) throws IOException {
+    Optional<StoreEntry> entry =
+        Await.answer(from.read(NodeNumberMap.PATH), limit, "the names of the nodes");
+    try {
+      return entry.map(StoreEntry::data).map(NodeNumberMap::decode).orElse(NodeNumberMap.NONE);
+    } catch (IllegalArgumentException e) {
+      throw new IOException(e.getMessage(), e);
+    }
+  }
+
+  /** Returns the number of the node with the given name, as far as this node knows. */
+  Optional<Integer> numberOf(String name) {
+    return known.numberOf(name);
+  }
+}

@@ -1,0 +1,83 @@
+package io.mirrorctl.node.daemon;
+
+import com.fasterxml.jackson.annotation.JsonInclude;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * A waiting operation and the reason for the wait. The component names are its JSON keys.
+ *
+ * @param array the affected array; empty if the wait concerns the node
+ * @param who the waiting operation, such as "the oldest of 3 client requests"
+ * @param what what the operation is waiting for
+ * @param by the party that holds the awaited resource or must perform the awaited action
+ * @param millis the duration of the wait; empty if unknown
+ * @param atLeast whether the duration is only a lower bound
+ * @param advice what the operator can do about it
+ * @param because the waits that in turn block the awaited event
+ */
+@JsonInclude(JsonInclude.Include.ALWAYS)
+public record BlockedOperation(
+    Optional<String> array,
+    String who,
+    String what,
+    Optional<String> by,
+    OptionalLong millis,
+    boolean atLeast,
+    Optional<String> advice,
+    List<BlockedOperation> because) {
+
+  public BlockedOperation {
+    because = List.copyOf(because);
+  }
+
+  public static BlockedOperation of(String who, String what) {
+    return new BlockedOperation(
+        Optional.empty(),
+        who,
+        what,
+        Optional.empty(),
+        OptionalLong.empty(),
+        false,
+        Optional.empty(),
+        List.of());
+  }
+
+  public BlockedOperation in(String name) {
+    return new BlockedOperation(Optional.of(name), who, what, by, millis, atLeast, advice, because);
+  }
+
+  public BlockedOperation by(String holder) {
+    return new BlockedOperation(
+        array, who, what, Optional.of(holder), millis, atLeast, advice, because);
+  }
+
+  public BlockedOperation since(long waited) {
+    return new BlockedOperation(
+        array, who, what, by, OptionalLong.of(waited), false, advice, because);
+  }
+
+  public BlockedOperation atLeast(long since) {
+    return new BlockedOperation(
+        array, who, what, by, OptionalLong.of(since), true, advice, because);
+  }
+
+  public BlockedOperation advising(String text) {
+    return new BlockedOperation(array, who, what, by, millis, atLeast, Optional.of(text), because);
+  }
+
+  public BlockedOperation because(List<BlockedOperation> reasons) {
+    return new BlockedOperation(array, who, what, by, millis, atLeast, advice, reasons);
+  }
+
+  /**
+   * Returns whether this wait, or a wait that blocks it, has lasted at least the given time or for
+   * an unknown time.
+   */
+  public boolean hasLasted(long shortest) {
+    return millis.isEmpty()
+        || millis.getAsLong() >= shortest
+        || because.stream().anyMatch(reason -> reason.hasLasted(shortest));
+  }
+}

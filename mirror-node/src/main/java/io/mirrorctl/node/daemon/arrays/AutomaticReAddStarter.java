@@ -1,0 +1,165 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.FailureStore;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
+
+/**
+ * The component that starts the automatic re-add for each array of a node, and gives it access to
+ * the node's disks and failure records.
+ */
+public final class AutomaticReAddStarter {
+  /**
+   * The minimum interval between searches for a disk. A search reads every configured disk, so it
+   * runs less often than the probe of one address.
+   */
+  private static final long SEARCH_MILLIS = 30_000;
+
+  private final NodeConfig config;
+  private final RunningArrayRegistry arrays;
+  private final DiskOpener disks;
+  private final DiskSearch search;
+  private final Env env;
+  private final Map<UUID, FailureStore> memoryStores = new ConcurrentHashMap<>();
+
+  public AutomaticReAddStarter(
+      NodeConfig config,
+      RunningArrayRegistry arrays,
+      DiskOpener disks,
+      DiskSearch search,
+      Env env) {
+    this.config = config;
+    this.arrays = arrays;
+    this.disks = disks;
+    this.search = search;
+    this.env = env;
+  }
+
+  /** Starts the automatic re-add for an array that has just been assembled. */
+  public void watch(RunningArray array) {
+    if (!array.mirror().isReadOnly()) {
+      FailureStore store =
+          array.shared().map(ClusterArray::failureStore).orElseGet(() -> localStore(array.uuid()));
+      array.mirror().reAdd().start(store, new Locator(array), config.autoReAdd());
+    }
+  }
+
+  private FailureStore localStore(UUID array) {
+    Optional<Path> file =
+        config
+            .scan()
+            .last()
+            .map(last ->
+                last.resolveSibling(last.getFileName() + ".failures").resolve(array.toString()));
+    return file.isPresent()
+        ? new FileFailureStore(file)
+        : memoryStores.computeIfAbsent(array, _ -> new FileFailureStore(file));
+  }
+
+  private final class Locator implements DiskLocator {
+    private final RunningArray array;
+    private final Map<UUID, Long> searchedAt = new ConcurrentHashMap<>();
+
+    Locator(RunningArray array) {
+      this.array = array;
+    }
+
+    @Override
+    public Optional<DiskId> probe(DiskId disk) {
+      if (disk.isIdentified()) {
+        return read(disk.name(), disk).or(() -> searchIfDue(disk));
+      }
+      return firstMatch(
+          Stream.concat(array.request().disks().stream(), config.scan().disks().stream()), disk);
+    }
+
+    /**
+     * Finds a member that the operator excluded when the array started. A disk that the assembly
+     * looked for does not count as excluded, because it merely became available too late.
+     */
+    @Override
+    public Optional<DiskId> findExcluded(DiskId disk) {
+      return probe(disk).filter(found -> !array.wasMeantToInclude(found.name(), search));
+    }
+
+    /**
+     * Searches for a disk under other names, unless the last search was too recent. A device may
+     * have been renamed, but a regular file whose name is not configured is treated as a copy and
+     * ignored.
+     */
+    private Optional<DiskId> searchIfDue(DiskId disk) {
+      Long last = searchedAt.get(disk.uuid());
+      if (last != null && env.millis() - last < SEARCH_MILLIS) {
+        return Optional.empty();
+      }
+      searchedAt.put(disk.uuid(), env.millis());
+      return firstMatch(
+              array.request().disks().stream().filter(name -> !name.equals(disk.name())), disk)
+          .or(() ->
+              search
+                  .find(disk.uuid())
+                  .filter(name ->
+                      config.scan().disks().contains(name) || !Files.isRegularFile(Path.of(name)))
+                  .flatMap(name -> read(name, disk)));
+    }
+
+    private Optional<DiskId> firstMatch(Stream<String> names, DiskId disk) {
+      List<String> inUse = array.usedDisks();
+      return names
+          .distinct()
+          .filter(name -> !inUse.contains(name))
+          .flatMap(name -> read(name, disk).stream())
+          .findFirst();
+    }
+
+    private Optional<DiskId> read(String name, DiskId wanted) {
+      return disks
+          .superblock(name)
+          .filter(superblock -> superblock.setUuid().equals(array.uuid()))
+          .map(superblock -> DiskId.of(superblock, name))
+          .filter(wanted::matches);
+    }
+
+    @Override
+    public void open(String name, DiskLocator.Action action) throws IOException {
+      Optional<ClusterArray> shared = array.shared();
+      if (shared.isPresent()) {
+        handOver(name, disk -> shared.get().admit(disk, action));
+        return;
+      }
+      try {
+        array.change(() -> handOver(name, action));
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while re-adding " + name);
+      }
+    }
+
+    private void handOver(String name, DiskLocator.Action action) throws IOException {
+      BlockDevice disk = arrays.openFor(array, name, false);
+      try {
+        action.accept(disk);
+      } catch (IOException | RuntimeException | Error e) {
+        OpenDiskSet.closeAfter(disk, e);
+        throw e;
+      }
+    }
+  }
+}

@@ -1,0 +1,106 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
+import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.disks.FileInSyncRecordStore;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * This node's policy for starting a shared array whose members have not all returned after an
+ * outage. The node first waits for the missing members, and then starts the array only if a {@link
+ * DegradedStartSafetyCheck} shows that this is safe.
+ *
+ * <p>Threading: any thread. Methods block while ZooKeeper is unreachable.
+ */
+public final class DegradedStartPolicy {
+  private static final System.Logger LOG = System.getLogger(DegradedStartPolicy.class.getName());
+
+  /** How long the node waits for missing disks. mdadm uses the same grace period. */
+  static final Duration GRACE_PERIOD = Duration.ofSeconds(30);
+
+  private final ScanConfig config;
+  private final Optional<ClusterMembership> membership;
+  private final FileInSyncRecordStore witness;
+  private final Env env;
+
+  public DegradedStartPolicy(ScanConfig config, Optional<ClusterMembership> membership, Env env) {
+    this.config = config;
+    this.membership = membership;
+    this.witness = new FileInSyncRecordStore(config.last(), env);
+    this.env = env;
+  }
+
+  LocalInSyncRecordStore witness() {
+    return witness;
+  }
+
+  /**
+   * Casts this node's vote on which members are current, after an array has failed to start, and
+   * returns whether a degraded start is due. The degraded start checks the proof again while
+   * holding the array's token.
+   *
+   * @param sinceMillis when the node began to wait for the array
+   * @throws IOException if the start is due but cannot be proven safe; the message gives the reason
+   */
+  boolean isDue(String name, UUID array, long sinceMillis) throws IOException {
+    if (membership.isEmpty() || witness.load(array).isEmpty()) {
+      return false;
+    }
+    DegradedStartSafetyCheck proof = proof(array);
+    proof.vote();
+    if (env.millis() - sinceMillis < GRACE_PERIOD.toMillis()
+        || config.arrays().stream()
+            .anyMatch(one -> one.name().equals(name) && one.requiresAllDisks())) {
+      return false;
+    }
+    return !proof.currentDisks().isEmpty();
+  }
+
+  /**
+   * Returns the reason why an array failed to start, followed by the reason why a degraded start
+   * was refused.
+   */
+  static String explain(String reason, IOException refusal) {
+    return "%s. It does not start degraded automatically: %s"
+        .formatted(reason, refusal.getMessage());
+  }
+
+  /**
+   * Records that an operator has stopped a shared array on this node, perhaps to use its disks
+   * elsewhere.
+   *
+   * @param last whether no other node was running the array
+   */
+  void stoppedByOperator(UUID array, boolean last) {
+    if (witness.load(array).isEmpty() || membership.isEmpty()) {
+      return;
+    }
+    witness.discard(array);
+    try {
+      DegradedStartSafetyCheck proof = proof(array);
+      proof.vote();
+      if (last) {
+        proof.revoke();
+      }
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "cannot record in the cluster that array {0} was stopped: {1}",
+          MdUuid.format(array),
+          e.getMessage());
+    }
+  }
+
+  private DegradedStartSafetyCheck proof(UUID array) throws IOException {
+    return new DegradedStartSafetyCheck(
+        membership.orElseThrow().node().lockspaces(), array, witness);
+  }
+}

@@ -1,0 +1,77 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.net.Endpoint;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+
+/**
+ * A protocol through which clients use the arrays of a node: NBD or iSCSI.
+ *
+ * <p>A starting node calls {@link #load}, assembles its arrays, and then calls {@link #configure}
+ * and {@link #serve}. A stopping node calls {@link #disconnectClients}, stops its arrays, and then
+ * calls {@link #close}. The node performs these shutdown steps even if its start failed halfway.
+ * Each step is completed for all front ends before the next one begins.
+ *
+ * <p>Threading: any thread.
+ */
+public interface ProtocolFrontEnd extends Closeable {
+  /** Loads stored state that must be in effect before any array is offered. */
+  default void load() throws IOException {}
+
+  /** Applies the parts of the node's configuration that refer to its arrays. */
+  default void configure() throws IOException {}
+
+  /**
+   * Starts to accept clients.
+   *
+   * @param unwanted whether the node has been asked to stop; checked during long waits
+   */
+  void serve(BooleanSupplier unwanted) throws IOException;
+
+  /** Returns the addresses at which clients connect, with the ports that the system chose. */
+  List<Endpoint> addresses();
+
+  /** Returns this front end's fields of the node's ready line, each with a leading space. */
+  String readyWords();
+
+  /**
+   * Makes an array available to clients, before commands can find the array. No other array starts
+   * or stops during this call. If this method throws, the array is withdrawn and stopped.
+   */
+  default void offer(RunningArray array) {}
+
+  /**
+   * Withdraws an array from clients before the array stops, and waits for their requests to
+   * complete. This method may also be called for an array that was never offered. No other array
+   * starts or stops during this call.
+   */
+  default void withdraw(String array) throws InterruptedException {}
+
+  /** Notifies this front end that a command has assembled or stopped an array. */
+  default void arraysChanged() {}
+
+  /**
+   * Checks that a command may stop an array.
+   *
+   * @throws IOException if clients are using the array; the message says how to disconnect them
+   */
+  void checkUnused(RunningArray array) throws IOException;
+
+  /** Returns the host that has an array attached, even if that host is currently disconnected. */
+  default Optional<String> attachedBy(String array) throws IOException {
+    return Optional.empty();
+  }
+
+  /** Hands clients over to other nodes, before this node stops its shared arrays and leaves. */
+  default void handOver() {}
+
+  /** Completes the requests in flight, disconnects all clients, and accepts no new ones. */
+  void disconnectClients() throws IOException;
+
+  /** Releases the remaining resources after the arrays have stopped. */
+  @Override
+  default void close() throws IOException {}
+}

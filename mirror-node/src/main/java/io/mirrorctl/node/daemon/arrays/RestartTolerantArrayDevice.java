@@ -1,0 +1,244 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * A block device that represents an array of this node and remains valid while the array is
+ * offline. The device serves clients that keep running when the array stops.
+ *
+ * <p>Failure: requests fail while the array is offline. If the array stopped with unflushed writes,
+ * those writes are not known to be on stable storage. The first {@link #flush} after the restart
+ * then fails with {@link IoFailure#VOLATILE_LOSS}.
+ */
+public abstract class RestartTolerantArrayDevice implements BlockDevice {
+  private final UnflushedWriteTracker<RunningArray> unflushed =
+      new UnflushedWriteTracker<>(RunningArray::hasKeptAll, RunningArray::losses);
+
+  /** Returns the device of the named array, for programs in this process. */
+  public static BlockDevice named(String name, RunningArrayRegistry arrays) throws ArrayException {
+    return new ProgramDevice(arrays, arrays.find(name));
+  }
+
+  /**
+   * Returns the currently running array.
+   *
+   * @throws IOException if the array is not running
+   */
+  protected abstract RunningArray array() throws IOException;
+
+  @FunctionalInterface
+  private interface Change {
+    void run(BlockDevice device) throws IOException;
+  }
+
+  private void change(Set<WriteOption> options, Change change) throws IOException {
+    RunningArray array = array();
+    change.run(array.clients());
+    if (!options.contains(WriteOption.DURABLE)) {
+      unflushed.wrote(array);
+    }
+  }
+
+  @Override
+  public void flush() throws IOException {
+    long begun = unflushed.begin();
+    RunningArray array = array();
+    boolean written = unflushed.take(array);
+    boolean done = false;
+    try {
+      if (unflushed.reportsLoss(begun)) {
+        throw new DeviceException(
+            IoFailure.VOLATILE_LOSS,
+            ("%s went offline after the last flush, so unflushed writes may have been"
+                    + " lost; repeat them")
+                .formatted(name()));
+      }
+      array.clients().flush();
+      done = true;
+    } finally {
+      if (!done && written) {
+        unflushed.wrote(array);
+      }
+    }
+  }
+
+  @Override
+  public long losses() {
+    try {
+      return unflushed.losses(array());
+    } catch (IOException e) {
+      return unflushed.losses();
+    }
+  }
+
+  @Override
+  public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    RunningArray array;
+    try {
+      array = array();
+    } catch (IOException e) {
+      return false; // The request reports the failure when it is executed.
+    }
+    Transfer told = transfer.isWrite() && !transfer.isDurable() ? noted(array, transfer) : transfer;
+    return array.clients().start(batch, offset, buffer, told);
+  }
+
+  @Override
+  public SharedRanges ranges() {
+    try {
+      return new Ranges(array());
+    } catch (IOException e) {
+      return SharedRanges.NONE;
+    }
+  }
+
+  /** The shared ranges of one assembly of the array. */
+  private final class Ranges implements SharedRanges {
+    private final RunningArray array;
+    private final SharedRanges ranges;
+
+    Ranges(RunningArray array) {
+      this.array = array;
+      this.ranges = array.clients().ranges();
+    }
+
+    @Override
+    public boolean areElsewhere(long offset, long length) {
+      return ranges.areElsewhere(offset, length);
+    }
+
+    @Override
+    public Visit visit(long offset, long length, boolean writes) {
+      return ranges.visit(offset, length, writes);
+    }
+
+    @Override
+    public void takeNext(long offset, long length) {
+      ranges.takeNext(offset, length);
+    }
+
+    @Override
+    public boolean adoptWrite() {
+      if (array.isOver()) { // The array's last flush may have preceded the write.
+        return false;
+      }
+      unflushed.wrote(array);
+      return true;
+    }
+  }
+
+  private Transfer noted(RunningArray array, Transfer write) {
+    return new Transfer.Forwarded(write) {
+      @Override
+      public void ended(Outcome outcome) {
+        unflushed.wrote(array); // Record the write even if its outcome is uncertain.
+        passed.ended(outcome);
+      }
+    };
+  }
+
+  @Override
+  public void read(long offset, ByteBuffer into) throws IOException {
+    array().clients().read(offset, into);
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    change(options, device -> device.write(offset, from, options));
+  }
+
+  @Override
+  public void writeAtomically(long offset, ByteBuffer from) throws IOException {
+    array().clients().writeAtomically(offset, from);
+  }
+
+  @Override
+  public boolean update(long offset, int length, Update update, Set<WriteOption> options)
+      throws IOException {
+    RunningArray array = array();
+    boolean written = array.clients().update(offset, length, update, options);
+    if (written && !options.contains(WriteOption.DURABLE)) {
+      unflushed.wrote(array);
+    }
+    return written;
+  }
+
+  @Override
+  public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    change(options, device -> device.discard(offset, length, options));
+  }
+
+  @Override
+  public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    change(options, device -> device.writeZeroes(offset, length, options));
+  }
+
+  @Override
+  public List<Extent> extents(long offset, long length) throws IOException {
+    return array().clients().extents(offset, length);
+  }
+
+  /** Does nothing, because the array belongs to its node. */
+  @Override
+  public void close() {}
+
+  /** The device through which programs in this process access an array by its name. */
+  private static final class ProgramDevice extends RestartTolerantArrayDevice {
+    private final RunningArrayRegistry arrays;
+
+    /** The current assembly of the array, or the most recent one. */
+    private volatile RunningArray last;
+
+    ProgramDevice(RunningArrayRegistry arrays, RunningArray array) {
+      this.arrays = arrays;
+      this.last = array;
+    }
+
+    @Override
+    protected RunningArray array() throws ArrayException {
+      RunningArray now = arrays.find(last.name());
+      if (now != last) {
+        if (!now.uuid().equals(last.uuid())) {
+          throw ArrayException.failed(
+              "the name %s now refers to another array; request it from the node again"
+                  .formatted(name()));
+        }
+        last = now;
+      }
+      return now;
+    }
+
+    @Override
+    public String name() {
+      return last.name();
+    }
+
+    @Override
+    public long sizeBytes() {
+      return last.clients().sizeBytes();
+    }
+
+    @Override
+    public BlockSizes blockSizes() {
+      return last.clients().blockSizes();
+    }
+
+    @Override
+    public Set<DeviceFeature> features() {
+      return last.clients().features();
+    }
+  }
+}

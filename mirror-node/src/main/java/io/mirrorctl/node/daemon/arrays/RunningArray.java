@@ -1,0 +1,281 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.Mirror;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.Members;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.DiskPatterns;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.DiskSelection;
+import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
+import io.mirrorctl.node.daemon.meter.MeteredDevice;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Stream;
+
+/**
+ * An array that this node runs. Changes to its disks and its shutdown are serialized.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+public final class RunningArray {
+  private final NodeRequest.Assemble request;
+  private final boolean foundByUuid;
+  private final Mirror mirror;
+  private final UUID uuid;
+  private final MeteredDevice clients;
+  private final ImmutableSet<String> firstDisks;
+  private final ImmutableList<String> notices;
+  private final boolean wasDegraded;
+  private final AtRiskMemberMonitor risks;
+
+  /**
+   * The lock that is held while {@link #stopped} changes, and while disks are opened and added to
+   * the array.
+   */
+  private final ReentrantLock changes = new ReentrantLock();
+
+  private volatile boolean stopped;
+
+  /** Whether this node has abandoned the array. The array is stopped afterwards. */
+  private volatile boolean lost;
+
+  private final AtomicReference<Optional<String>> namesake =
+      new AtomicReference<>(Optional.empty());
+
+  /**
+   * Wraps an array that has just been started.
+   *
+   * @param request the request with which the array was assembled
+   * @param foundByUuid whether the node searched for the members, instead of using an operator's
+   *     list
+   * @param notices information for operators about the disks from which the array was assembled
+   */
+  RunningArray(
+      NodeRequest.Assemble request,
+      boolean foundByUuid,
+      Mirror mirror,
+      List<String> notices,
+      Ticker ticker) {
+    this.foundByUuid = foundByUuid;
+    this.request = request;
+    this.mirror = mirror;
+    this.uuid = mirror.array().status().uuid();
+    this.clients = new MeteredDevice(mirror.device(), ticker);
+    this.risks = new AtRiskMemberMonitor(request.array(), mirror.array());
+    this.firstDisks = disks();
+    this.notices = ImmutableList.copyOf(notices);
+    this.wasDegraded = status().degraded();
+    shared()
+        .ifPresent(array -> {
+          Background.onSuccess(array.lost(), _ -> lost = true);
+        });
+  }
+
+  /** A change to the array's disks. */
+  @FunctionalInterface
+  public interface Change {
+    void apply() throws IOException, InterruptedException;
+  }
+
+  /** Returns whether the array has stopped with all writes of its clients on stable storage. */
+  boolean hasKeptAll() {
+    return shared().map(ClusterArray::hasKeptAll).orElseGet(() -> mirror.array().hasKeptAll());
+  }
+
+  /**
+   * Returns how many times unflushed writes of the array's clients may have been lost. The result
+   * is 0 for an array that this node has abandoned, because other nodes continue to use its disks.
+   */
+  long losses() {
+    return lost ? 0 : clients.losses();
+  }
+
+  public String name() {
+    return request.array();
+  }
+
+  public UUID uuid() {
+    return uuid;
+  }
+
+  /**
+   * Returns whether this disk was among those requested or searched when the array was assembled.
+   */
+  boolean wasMeantToInclude(String disk, DiskSearch search) {
+    return DiskPatterns.isAmong(disk, request.disks()) || (foundByUuid && search.covers(disk));
+  }
+
+  /**
+   * Returns whether the name in the array's superblocks is the name that the array has on this
+   * node.
+   */
+  boolean hasSameNameOnDisk() {
+    String full = status().setName();
+    return full.substring(full.indexOf(':') + 1).equals(name());
+  }
+
+  /** Returns the array's disks, excluding the faulty ones. */
+  public ImmutableList<String> usedDisks() {
+    return status().members().stream()
+        .filter(member -> !(member.state() instanceof MemberState.Faulty))
+        .map(ArrayStatus.MemberStatus::disk)
+        .collect(toImmutableList());
+  }
+
+  /** Returns the device UUIDs of the disks that hold all data. */
+  ImmutableList<UUID> inSyncDevices() {
+    return status().members().stream()
+        .filter(member -> member.state() instanceof MemberState.InSync)
+        .map(ArrayStatus.MemberStatus::deviceUuid)
+        .collect(toImmutableList());
+  }
+
+  /**
+   * Sets or clears the human-readable notice that another array in the cluster has the same name.
+   *
+   * @return whether the notice has changed
+   */
+  boolean namesake(Optional<String> now) {
+    return !namesake.getAndSet(now).equals(now);
+  }
+
+  Optional<String> namesake() {
+    return namesake.get();
+  }
+
+  /** Returns the notices from the assembly of the array that still apply. */
+  List<String> notices() {
+    boolean isMended = wasDegraded && !status().degraded();
+    return Stream.concat(
+            notices.stream()
+                .filter(notice -> !isMended || !notice.startsWith(DiskSelection.LEFT_OUT)),
+            mirror.array().notices().stream())
+        .toList();
+  }
+
+  /** Returns the members that would not survive a restart. */
+  public AtRiskMemberMonitor risks() {
+    return risks;
+  }
+
+  public NodeRequest.Assemble request() {
+    return request;
+  }
+
+  /** Returns the current status of the array. */
+  public ArrayStatus status() {
+    return mirror.array().status();
+  }
+
+  /** Returns the interface for changing the array's disks, their number and the array's size. */
+  public Members members() {
+    return mirror.array().members();
+  }
+
+  /** Returns the thread that copies and compares the array's disks. */
+  public SyncThread sync() {
+    return mirror.sync();
+  }
+
+  /** Returns the underlying mirror. */
+  public MirrorArray mirror() {
+    return mirror.array();
+  }
+
+  /**
+   * Returns the device through which this node's NBD clients use the array. Closing the device has
+   * no effect.
+   */
+  public MeteredDevice clients() {
+    return clients;
+  }
+
+  /** Returns the array as a clustered array, if this node shares it with other nodes. */
+  public Optional<ClusterArray> shared() {
+    return mirror instanceof ClusterArray array ? Optional.of(array) : Optional.empty();
+  }
+
+  /** Applies a change, or fails if the array has been stopped. */
+  public void change(Change change) throws IOException, InterruptedException {
+    changes.lockInterruptibly();
+    try {
+      if (stopped) {
+        throw ArrayException.failed(name() + " was stopped meanwhile");
+      }
+      change.apply();
+    } finally {
+      changes.unlock();
+    }
+  }
+
+  /** Returns whether a disk with this name belongs to the array, in any state. */
+  public boolean has(String disk) {
+    return disks().contains(disk);
+  }
+
+  private ImmutableSet<String> disks() {
+    return status().members().stream()
+        .map(ArrayStatus.MemberStatus::disk)
+        .collect(toImmutableSet());
+  }
+
+  /** Returns the parameters for reassembling the array with its current disks. */
+  ReassemblyParameters reassembly() {
+    ArrayStatus status = status();
+    // If a disk has several names, use the name under which the array currently knows it.
+    Set<String> disks = new LinkedHashSet<>();
+    status.members().forEach(member -> disks.add(member.disk()));
+    request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
+    return new ReassemblyParameters(
+        NodeRequest.Assemble.of(name(), new ArrayList<>(disks)).withCoherent(request.coherent()),
+        status.uuid(),
+        status.members().stream()
+            .filter(member -> member.state() instanceof MemberState.Spare)
+            .map(ArrayStatus.MemberStatus::disk)
+            .collect(toImmutableSet()));
+  }
+
+  /** Returns whether the array is no longer usable, even if it has not stopped completely. */
+  public boolean isOver() {
+    return stopped || lost;
+  }
+
+  /**
+   * Announces that the array is about to stop. Call this method before waiting for client requests,
+   * because an unresponsive disk may stall them.
+   */
+  void aboutToStop() {
+    mirror.array().aboutToClose();
+  }
+
+  /** Stops the array and closes its disks, even if parts of the shutdown fail. */
+  void stop() throws IOException {
+    changes.lock();
+    try {
+      stopped = true;
+      mirror.close();
+    } finally {
+      changes.unlock();
+    }
+  }
+}

@@ -1,0 +1,186 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.cluster.ResyncOwner;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.SyncState;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A lookup of the node that occupies each slot of an array, and of the resyncs, rebuilds and checks
+ * that other nodes are running.
+ *
+ * @param self the name of this node
+ */
+public record SlotOwnerLookup(String self, Optional<ClusterMembership> membership) {
+  private static final System.Logger LOG = System.getLogger(SlotOwnerLookup.class.getName());
+
+  /**
+   * The timeout for querying the activity of other nodes. After the timeout, the status is reported
+   * without that activity.
+   */
+  private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(1);
+
+  private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
+
+  /**
+   * Returns the copy or check that is running on this node or, if ZooKeeper responds in time, on
+   * another node. The computation of checksums has the lowest priority.
+   */
+  public Optional<SyncState> sync(RunningArray array) {
+    return sync(array, () -> syncElsewhere(array));
+  }
+
+  /**
+   * Returns the result of {@link #sync} for each array. The queries run concurrently and share one
+   * short timeout.
+   */
+  public Map<RunningArray, Optional<SyncState>> syncs(Collection<RunningArray> arrays) {
+    Map<RunningArray, Future<Optional<ResyncOwner>>> queries = new LinkedHashMap<>();
+    arrays.forEach(array ->
+        queries.put(
+            array,
+            copier(array)
+                .copy()
+                .completeOnTimeout(
+                    Optional.empty(), OVERVIEW_TIMEOUT_MILLIS, TimeUnit.MILLISECONDS)));
+    Map<RunningArray, Optional<SyncState>> syncs = new LinkedHashMap<>();
+    queries.forEach(
+        (array, query) -> syncs.put(array, sync(array, () -> syncElsewhere(array, query))));
+    return syncs;
+  }
+
+  private static Optional<SyncState> sync(
+      RunningArray array, Await.Task<Optional<SyncState>> elsewhere) {
+    Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
+    try {
+      if (own.isPresent() && !ArrayReports.computesChecksums(own.get())) {
+        return own;
+      }
+      return elsewhere
+          .run()
+          .filter(other -> own.isEmpty() || !ArrayReports.computesChecksums(other))
+          .or(() -> own);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "{0}", e.getMessage());
+      return own;
+    }
+  }
+
+  private static CompletableFuture<Optional<ResyncOwner>> copier(RunningArray array) {
+    return array
+        .shared()
+        .filter(ClusterArray::isInUseElsewhere)
+        .map(ClusterArray::copier)
+        .orElseGet(() -> CompletableFuture.completedFuture(Optional.empty()));
+  }
+
+  private Optional<SyncState> syncElsewhere(RunningArray array) throws IOException {
+    return syncElsewhere(array, copier(array));
+  }
+
+  private Optional<SyncState> syncElsewhere(RunningArray array, Future<Optional<ResyncOwner>> query)
+      throws IOException {
+    return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
+        .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
+        .map(copier ->
+            ArrayReports.syncElsewhere(
+                array.status(), copier.work(), nameOf(array, copier.slot())));
+  }
+
+  /**
+   * Returns whether no other node is copying or checking, and no slot of a dead node is waiting for
+   * a takeover. Returns false if ZooKeeper does not respond. The computation of checksums does not
+   * count as activity.
+   */
+  public boolean areOthersIdle(RunningArray array) {
+    try {
+      return syncElsewhere(array).filter(sync -> !ArrayReports.computesChecksums(sync)).isEmpty()
+          && array.shared().stream()
+              .flatMap(shared -> shared.lockspace().view().slots().stream())
+              .noneMatch(SlotState.NeedsTakeover.class::isInstance);
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  public List<ArrayDetail.Slot> of(RunningArray array) {
+    ArrayStatus status = array.status();
+    if (status.bitmapKind() == BitmapKind.NONE) {
+      return List.of();
+    }
+    if (membership.isPresent() && array.shared().isPresent()) {
+      return of(array.shared().get(), membership.get(), status);
+    }
+    return List.of(
+        new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
+  }
+
+  /** Returns the current slots of the other nodes. This method blocks. */
+  public List<ArrayDetail.Slot> ofOthers(RunningArray array) throws IOException {
+    if (array.shared().isPresent()) {
+      array.shared().get().catchUp();
+    }
+    return of(array).stream().filter(slot -> !slot.node().equals(self)).toList();
+  }
+
+  /** Returns the name of the node that occupies a slot of an array. */
+  public String nameOf(RunningArray array, int slot) {
+    return of(array).stream()
+        .filter(one -> one.slot() == slot)
+        .findFirst()
+        .map(ArrayDetail.Slot::node)
+        .orElse("of slot " + slot);
+  }
+
+  /**
+   * Returns the nodes that are offline, or an empty list on a standalone node; see {@link
+   * ClusterMembership#away}.
+   */
+  public List<OfflineNode> awayNodes() throws IOException {
+    return membership.isPresent() ? membership.get().away() : List.of();
+  }
+
+  private static List<ArrayDetail.Slot> of(
+      ClusterArray array, ClusterMembership names, ArrayStatus status) {
+    List<ArrayDetail.Slot> found = new ArrayList<>();
+    List<SlotState> slots = array.lockspace().view().slots();
+    for (int slot = 0; slot < slots.size(); slot++) {
+      switch (slots.get(slot)) {
+        case SlotState.Free _ -> {}
+        case SlotState.Member member ->
+            found.add(
+                new ArrayDetail.Slot(
+                    slot,
+                    names.nameOf(member.node()),
+                    "active",
+                    slot == status.slot()
+                        ? OptionalLong.of(status.dirtyChunks())
+                        : OptionalLong.empty()));
+        case SlotState.NeedsTakeover gone ->
+            found.add(
+                new ArrayDetail.Slot(
+                    slot, names.nameOf(gone.node()), "needs-takeover", OptionalLong.empty()));
+      }
+    }
+    return found;
+  }
+}

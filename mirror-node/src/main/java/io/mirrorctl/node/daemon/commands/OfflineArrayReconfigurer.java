@@ -1,0 +1,264 @@
+package io.mirrorctl.node.daemon.commands;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.NextBitmap;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.TargetRegistry;
+import java.io.IOException;
+import java.util.Locale;
+import java.util.Optional;
+
+/**
+ * The changes that can be applied to an array only while it is stopped. These changes set the kind
+ * of bitmap, which determines which nodes may use the array, or the logical block size, on which
+ * clients rely. No other node has the array in use during the change, and the array is reassembled
+ * afterwards.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+record OfflineArrayReconfigurer(
+    SlotOwnerLookup slots, RunningArrayRegistry arrays, IscsiFrontEnd iscsi) {
+
+  /** Changes the bitmap, and returns the running array after the change. */
+  RunningArray change(RunningArray array, NodeRequest.ChangeBitmap request)
+      throws IOException, InterruptedException {
+    NextBitmap next = checked(array, request);
+    if (hasBitmap(array, next)) {
+      return array;
+    }
+    RunningArray now = array;
+    if (kind(array) != BitmapKind.NONE) {
+      now = changeBitmap(array, NextBitmap.NONE);
+      checkAlone(now, "bitmap");
+      if (kind(now) != BitmapKind.NONE) {
+        throw ArrayException.refused(
+            "another node has started using the array in the meantime; its bitmap is"
+                + " unchanged");
+      }
+    }
+    return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
+  }
+
+  /** Changes the logical block size, and returns the running array after the change. */
+  RunningArray change(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
+      throws IOException, InterruptedException {
+    int bytes = checked(array, request);
+    return bytes == array.status().logicalBlockBytes()
+        ? array
+        : arrays.changeAtStop(
+            array.name(),
+            "the size of its logical blocks was being changed",
+            mirror -> mirror.changeLogicalBlockSizeAtStop(bytes));
+  }
+
+  /**
+   * Records the sector size, and returns the restarted array. An unchanged size is recorded too,
+   * which confirms that size.
+   */
+  RunningArray change(RunningArray array, NodeRequest.ChangeSectorSize request)
+      throws IOException, InterruptedException {
+    int bytes = checked(array, request);
+    return arrays.changeAtStop(
+        array.name(),
+        "its sector size was being changed",
+        mirror -> mirror.changeSectorSizeAtStop(bytes));
+  }
+
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be
+   * refused.
+   */
+  String wouldChange(RunningArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+    return "%s would have %d-byte sectors (currently %d), and its clients would be disconnected"
+        .formatted(array.name(), checked(array, request), array.mirror().sectorBytes());
+  }
+
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be
+   * refused.
+   */
+  String wouldChange(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
+      throws IOException {
+    int bytes = checked(array, request);
+    int now = array.status().logicalBlockBytes();
+    return bytes == now
+        ? "%s would stay as it is".formatted(array.name())
+        : "%s would have logical blocks of %d bytes instead of %d, and its clients would be disconnected"
+            .formatted(array.name(), bytes, now);
+  }
+
+  private int checked(RunningArray array, NodeRequest.ChangeLogicalBlocks request)
+      throws IOException {
+    checkBlocksCanChange(array);
+    array.mirror().checkLogicalBlockSize(request.bytes());
+    if (request.bytes() != array.status().logicalBlockBytes()) {
+      checkNoLun(array);
+      checkNotAttached(array);
+    }
+    return request.bytes();
+  }
+
+  private int checked(RunningArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+    checkBlocksCanChange(array);
+    array.mirror().checkSectorSize(request.bytes());
+    if (request.bytes() == array.mirror().sectorBytes()) {
+      checkNoInitiators(array);
+    } else {
+      checkNoLun(array);
+      checkNotAttached(array);
+    }
+    return request.bytes();
+  }
+
+  private void checkBlocksCanChange(RunningArray array) throws IOException {
+    checkAlone(array, "logical blocks");
+    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
+      throw ArrayException.failed( // The array would not be reassembled automatically.
+          ("node %s assembled this clustered array with --force; only a node of a"
+                  + " cluster can change its logical block size: start the node with --cluster"
+                  + " and --zookeeper")
+              .formatted(slots.self()));
+    }
+  }
+
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be
+   * refused.
+   */
+  String wouldChange(RunningArray array, NodeRequest.ChangeBitmap request) throws IOException {
+    NextBitmap next = checked(array, request);
+    return hasBitmap(array, next)
+        ? "%s would stay as it is".formatted(array.name())
+        : "%s would have the bitmap %s instead of %s, and its clients would be disconnected"
+            .formatted(array.name(), word(next.kind()), word(kind(array)));
+  }
+
+  private NextBitmap checked(RunningArray array, NodeRequest.ChangeBitmap request)
+      throws IOException {
+    checkAlone(array, "bitmap");
+    NextBitmap next = next(array, request);
+    if (!hasBitmap(array, next)) {
+      checkNoInitiators(array);
+      if (next.kind() == BitmapKind.CLUSTERED) {
+        arrays.checkShareable(array, request.force());
+      }
+      array.mirror().checkBitmap(next);
+      if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
+        // Clustered and other arrays store the last attached host in different places, so the
+        // record would not survive the change.
+        checkNotAttached(array);
+      }
+    }
+    return next;
+  }
+
+  private RunningArray changeBitmap(RunningArray array, NextBitmap next)
+      throws IOException, InterruptedException {
+    return arrays.changeAtStop(
+        array.name(), "its bitmap was being changed", mirror -> mirror.changeBitmapAtStop(next));
+  }
+
+  private static BitmapKind kind(RunningArray array) {
+    return array.status().bitmapKind();
+  }
+
+  private static String word(BitmapKind kind) {
+    return kind.name().toLowerCase(Locale.ROOT);
+  }
+
+  private static boolean hasBitmap(RunningArray array, NextBitmap next) {
+    ArrayStatus now = array.status();
+    return now.bitmapKind() == next.kind()
+        && now.slots() == next.slots()
+        && now.bitmapChunkBytes() == next.chunkBytes();
+  }
+
+  private void checkAlone(RunningArray array, String what) throws IOException {
+    Optional<RunningArray> look =
+        arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
+    if (look.isPresent()) {
+      throw ArrayException.refused(
+          "its %s can change only while it is in use under one name, and it is also in use as %s; stop that first"
+              .formatted(what, look.get().name()));
+    }
+    String others =
+        slots.ofOthers(array).stream()
+            .map(slot ->
+                slot.node() + (slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+            .collect(joining(", "));
+    if (!others.isEmpty()) {
+      throw ArrayException.refused(
+          "its %s can change only while no other node has it in use, but it is in use on %s; stop it there first"
+              .formatted(what, others));
+    }
+    if (array.request().coherent()) {
+      throw ArrayException.failed(
+          "it was assembled with --coherent; stop it and assemble it without that"
+              + " option to change its "
+              + what);
+    }
+  }
+
+  /** Refuses if initiators are connected, because they treat a disk that is offline as broken. */
+  private void checkNoInitiators(RunningArray array) throws IOException {
+    Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
+    if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
+      throw ArrayException.refused(
+          "the array must be stopped for this change, but it is %s, which %s may be using; log out there first"
+              .formatted(lun.get(), String.join(", ", lun.get().initiators())));
+    }
+  }
+
+  /** Refuses if the array is a LUN, whose block size is fixed when the array is mapped. */
+  private void checkNoLun(RunningArray array) throws IOException {
+    Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
+    if (lun.isPresent()) {
+      throw ArrayException.refused(
+          "the array is %s, whose block size cannot change; run mirrorctl target unmap %s %d first, and map it again afterwards"
+              .formatted(lun.get(), lun.get().target(), lun.get().lun().number()));
+    }
+  }
+
+  private void checkNotAttached(RunningArray array) throws IOException {
+    Optional<String> host = arrays.attachedBy(array.name());
+    if (host.isPresent()) {
+      throw ArrayException.refused(
+          ("host %s has it attached, and could not continue to use it after the change;"
+                  + " run mirrorctl detach %s there first, or, if that host is permanently gone,"
+                  + " attach and detach it on another one")
+              .formatted(host.get(), array.name()));
+    }
+  }
+
+  private NextBitmap next(RunningArray array, NodeRequest.ChangeBitmap request)
+      throws ArrayException {
+    ArrayStatus now = array.status();
+    long chunk = request.chunkBytes().orElse(now.bitmapChunkBytes());
+    return switch (request.kind()) {
+      case NONE -> NextBitmap.NONE;
+      case INTERNAL -> new NextBitmap(BitmapKind.INTERNAL, 1, "", chunk);
+      case CLUSTERED -> {
+        String cluster =
+            slots
+                .membership()
+                .orElseThrow(() ->
+                    ArrayException.failed(
+                        "node %s belongs to no cluster; start it with --cluster and --zookeeper to share the array"
+                            .formatted(slots.self())))
+                .cluster();
+        int usual =
+            now.bitmapKind() == BitmapKind.CLUSTERED ? now.slots() : MemberLayout.DEFAULT_NODES;
+        yield new NextBitmap(BitmapKind.CLUSTERED, request.slots().orElse(usual), cluster, chunk);
+      }
+    };
+  }
+}

@@ -1,0 +1,161 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.StopReport;
+import io.mirrorctl.node.daemon.StopReport.Reason;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * The implementation of {@code ok-to-stop}. The check verifies that, without this host, each
+ * clustered array of this node would still have a current copy, a serving node and a ZooKeeper
+ * majority.
+ *
+ * <p>Threading: any thread. A check can block for several seconds.
+ */
+final class OkToStopCheck {
+  private final RunningArrayRegistry arrays;
+  private final SlotOwnerLookup slots;
+  private final Env env;
+
+  /**
+   * The probes in flight, by disk. Checks share a probe, so that a hung disk occupies only one
+   * thread.
+   */
+  private final Map<String, CompletableFuture<Boolean>> probes = new ConcurrentHashMap<>();
+
+  OkToStopCheck(RunningArrayRegistry arrays, SlotOwnerLookup slots, Env env) {
+    this.arrays = arrays;
+    this.slots = slots;
+    this.env = env;
+  }
+
+  /** Checks the given arrays, which include those that the node is still trying to start. */
+  StopReport run(List<ArraySummary> summaries) throws IOException {
+    List<Reason> reasons = new ArrayList<>();
+    List<String> notes = new ArrayList<>();
+    Optional<ClusterMembership> cluster = slots.membership();
+    if (cluster.isPresent()) {
+      checkMembership(cluster.get().members()).ifPresent(reasons::add);
+      checkZooKeeper(cluster.get().probeZooKeeper()).ifPresent(reasons::add);
+    }
+    for (ArraySummary summary : summaries) {
+      String name = summary.name();
+      Optional<RunningArray> array =
+          arrays.all().stream().filter(one -> one.name().equals(name) && !one.isOver()).findFirst();
+      if (cluster.isEmpty() || array.filter(one -> one.shared().isEmpty()).isPresent()) {
+        notes.add(
+            name + " is not shared with other nodes, so it is unavailable while this host is down");
+      } else if (array.isEmpty()) {
+        reasons.add(
+            new Reason(
+                "array-unavailable",
+                Optional.of(name),
+                "%s is not running on this node (%s), so its copies cannot be checked; run mirrorctl why"
+                    .formatted(name, summary.state())));
+      } else {
+        checkCopies(array.get()).ifPresent(reasons::add);
+        checkNodes(array.get()).ifPresent(reasons::add);
+      }
+    }
+    return new StopReport(reasons, notes);
+  }
+
+  private static Optional<Reason> checkMembership(ClusterMembers members) {
+    Optional<String> problem =
+        members.nodes().isEmpty()
+            ? Optional.of("this node is " + members.state())
+            : members.nodes().stream()
+                .filter(node -> node.waiting().isPresent())
+                .map(node -> "the takeover from node %s has not finished".formatted(node.name()))
+                .findFirst();
+    return problem.map(
+        text -> new Reason("cluster", Optional.empty(), text + "; run mirrorctl why"));
+  }
+
+  private static Optional<Reason> checkZooKeeper(Map<String, Boolean> servers) {
+    if (HostStopImpact.OF_THIS_HOST.leavesMajority(servers)) {
+      return Optional.empty();
+    }
+    List<String> down = servers.keySet().stream().filter(server -> !servers.get(server)).toList();
+    String advice =
+        down.isEmpty()
+            ? "run ZooKeeper on three hosts, and list all of them in the zookeeper setting"
+            : "start ZooKeeper at " + String.join(", ", down);
+    return Optional.of(
+        new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));
+  }
+
+  private static Optional<Reason> checkNodes(RunningArray array) {
+    return array.shared().orElseThrow().isInUseElsewhere()
+        ? Optional.empty()
+        : Optional.of(
+            new Reason(
+                "last-node",
+                Optional.of(array.name()),
+                "no other node serves %s; start one first".formatted(array.name())));
+  }
+
+  private Optional<Reason> checkCopies(RunningArray array) {
+    List<MemberStatus> members = array.status().members();
+    List<String> available = array.mirror().availableDisks();
+    List<String> current =
+        members.stream()
+            .filter(
+                member -> member.state() instanceof MemberState.InSync && member.badSectors() == 0)
+            .filter(member -> available.contains(member.disk()) && responds(array, member))
+            .map(MemberStatus::disk)
+            .toList();
+    if (HostStopImpact.OF_THIS_HOST.leavesCopy(
+        members.stream().map(MemberStatus::disk).toList(), current)) {
+      return Optional.empty();
+    }
+    String problem =
+        current.isEmpty()
+            ? "has no complete, current copy that responds"
+            : "has current data only on " + String.join(", ", current);
+    String advice =
+        members.stream().anyMatch(member -> member.state() instanceof MemberState.Recovering)
+            ? "wait for the rebuild to finish"
+            : "bring back or add a disk on another host (see mirrorctl status)";
+    return Optional.of(
+        new Reason(
+            "last-copy",
+            Optional.of(array.name()),
+            "%s %s; %s".formatted(array.name(), problem, advice)));
+  }
+
+  private boolean responds(RunningArray array, MemberStatus member) {
+    probes.values().removeIf(CompletableFuture::isDone);
+    CompletableFuture<Boolean> probe =
+        probes.computeIfAbsent(
+            member.disk(),
+            _ ->
+                Await.start(
+                    env.io(),
+                    () -> {
+                      array.mirror().control().probe(member.devNumber());
+                      return true;
+                    }));
+    try {
+      return Await.answer(probe.copy(), Timeouts.PATH_PROBE, "probing " + member.disk());
+    } catch (IOException e) {
+      return false;
+    }
+  }
+}

@@ -1,0 +1,198 @@
+package io.mirrorctl.node.daemon.disks;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.ReservationFencedDisk;
+import io.mirrorctl.core.block.ReservationKey;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.InvalidPathException;
+import java.nio.file.Path;
+import java.util.Optional;
+
+/**
+ * A factory that opens disks by the names that users give them. A name is the path of a file or
+ * block device, or an NBD URL.
+ */
+public final class DiskOpener {
+  private static final String HOST = HostName.local();
+
+  /**
+   * The largest minimum request size that a disk may have. A superblock and each bitmap page are
+   * written individually.
+   */
+  private static final int MAX_MIN_REQUEST_BYTES = 4096;
+
+  /** An instance for servers whose certificates are signed by authorities that Java trusts. */
+  public static final DiskOpener DEFAULT = new DiskOpener(NbdClientTls.DEFAULT);
+
+  private final NbdClientTls tls;
+  private final String user;
+
+  /**
+   * Creates an instance with the default user description.
+   *
+   * @param tls the TLS settings for disks at {@code nbds://} URLs
+   */
+  public DiskOpener(NbdClientTls tls) {
+    this(tls, "mirrorctl");
+  }
+
+  /**
+   * Creates an instance.
+   *
+   * @param tls the TLS settings for disks at {@code nbds://} URLs
+   * @param user a description of the program that opens the disks. A disk server shows this
+   *     description to the clients that it refuses while the disk is in use
+   */
+  public DiskOpener(NbdClientTls tls, String user) {
+    this.tls = tls;
+    this.user = "%s (process %d on %s)".formatted(user, ProcessHandle.current().pid(), HOST);
+  }
+
+  /**
+   * Returns the canonical name of a disk, which does not depend on the working directory. All
+   * commands and nodes use this name. A path is made absolute, and a URL is converted to the form
+   * in which the device reports its name.
+   *
+   * @throws IllegalArgumentException if the text is not a valid disk name
+   */
+  public static String name(String typed) {
+    if (typed.isBlank()) {
+      throw new IllegalArgumentException("the name of a disk is empty");
+    }
+    if (NbdUri.hasNbdScheme(typed)) {
+      return NbdUri.parse(typed).toString();
+    }
+    try {
+      return Path.of(typed).toAbsolutePath().normalize().toString();
+    } catch (InvalidPathException e) {
+      throw new IllegalArgumentException("\"%s\" is not a valid path".formatted(typed), e);
+    }
+  }
+
+  /**
+   * Opens a disk. The access mode restricts other users of files, block devices and the exports of
+   * disk servers. Other NBD servers let any client write.
+   *
+   * @param disk the name as {@link #name} returns it
+   */
+  public BlockDevice open(String disk, DeviceAccess access) throws IOException {
+    if (NbdUri.hasNbdScheme(disk)) {
+      return connect(disk, config().withReadOnly(access instanceof DeviceAccess.ReadOnly));
+    }
+    return FileDevice.open(path(disk), access);
+  }
+
+  /**
+   * Opens a member of a clustered array.
+   *
+   * @param self the identity that is sent to servers, which refuse it once it has been fenced
+   */
+  public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
+      throws IOException {
+    if (NbdUri.hasNbdScheme(disk)) {
+      return connect(disk, config().sharedBy(self));
+    }
+    return FileDevice.open(path(disk), access);
+  }
+
+  /**
+   * Opens a member of a clustered array whose disks fence dead nodes. The disk must support
+   * persistent reservations or be exported by a disk server.
+   */
+  public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
+    if (NbdUri.hasNbdScheme(disk)) {
+      NbdDevice device = connect(disk, config().sharedBy(self));
+      if (!device.supportsFencing()) {
+        device.close();
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            ("%s: its server cannot fence dead nodes, which --fence reservations"
+                    + " requires; export the disk with mirrorctl serve-disk")
+                .formatted(disk));
+      }
+      return device;
+    }
+    var key = ReservationKey.of(self.cluster(), self.node(), self.incarnation());
+    try {
+      return ReservationFencedDisk.open(path(disk), key, Env.system());
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.NOT_SUPPORTED || e.failure() == IoFailure.BUSY) {
+        throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);
+      }
+      throw e;
+    }
+  }
+
+  /** Returns the superblock of a disk, if the disk can be opened and has one. */
+  public Optional<Superblock> superblock(String disk) {
+    try (BlockDevice device = open(disk, new DeviceAccess.ReadOnly())) {
+      return superblock(device);
+    } catch (IOException e) {
+      return Optional.empty();
+    }
+  }
+
+  /** Returns the superblock of an open disk, if it has one. */
+  public static Optional<Superblock> superblock(BlockDevice device) throws IOException {
+    return MemberMetadata.read(device).superblock() instanceof SuperblockReadResult.Valid(var own)
+        ? Optional.of(own)
+        : Optional.empty();
+  }
+
+  /**
+   * Converts a disk name to a path. File names are bytes, and a search may have found names that
+   * are not valid text.
+   */
+  private static Path path(String disk) throws IOException {
+    try {
+      return Path.of(disk);
+    } catch (InvalidPathException e) {
+      throw new IOException(
+          ("%s contains characters that the current locale cannot represent; start the"
+                  + " process with LC_ALL=C.UTF-8")
+              .formatted(disk),
+          e);
+    }
+  }
+
+  private NbdClientConfig config() {
+    return NbdClientConfig.DEFAULT.withTls(tls).as(user);
+  }
+
+  private static NbdDevice connect(String disk, NbdClientConfig config) throws IOException {
+    NbdDevice device;
+    try {
+      device = NbdDevice.connect(NbdUri.parse(disk), config, Env.system());
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.BUSY) {
+        throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);
+      }
+      throw e;
+    }
+    int minimum = device.blockSizes().minimum();
+    if (minimum > MAX_MIN_REQUEST_BYTES) {
+      device.close();
+      throw new IOException(
+          ("%s: its server accepts no request below %d bytes, but md writes blocks of"
+                  + " %d; configure the server to accept them (nbdkit: --filter=blocksize)")
+              .formatted(disk, minimum, MAX_MIN_REQUEST_BYTES));
+    }
+    return device;
+  }
+}

@@ -1,0 +1,91 @@
+package io.mirrorctl.node.daemon.disks;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.io.Closer;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.List;
+
+/**
+ * A set of disks that are opened together: either all of the disks are open or none is.
+ *
+ * @param devices the devices, in the order of their names
+ */
+public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeable {
+
+  /** Opens a disk by its name. */
+  @FunctionalInterface
+  public interface Opener {
+    BlockDevice open(String disk) throws IOException;
+  }
+
+  /**
+   * Opens the disks.
+   *
+   * @param opener opens each disk
+   * @param disks the names as {@link DiskOpener#name} returns them
+   */
+  public static OpenDiskSet open(DiskOpener opener, List<String> disks, DeviceAccess access)
+      throws IOException {
+    return open(disks, disk -> opener.open(disk, access));
+  }
+
+  public static OpenDiskSet open(List<String> disks, Opener opener) throws IOException {
+    var devices = ImmutableList.<BlockDevice>builder();
+    try {
+      for (String disk : disks) {
+        devices.add(opener.open(disk));
+      }
+      return new OpenDiskSet(devices.build());
+    } catch (IOException | RuntimeException e) {
+      try (var _ = new OpenDiskSet(devices.build())) {
+        throw e;
+      }
+    }
+  }
+
+  /**
+   * Opens disks that are to be overwritten, for exclusive use. A disk that is in use is refused to
+   * protect its data.
+   */
+  public static OpenDiskSet toOverwrite(DiskOpener opener, List<String> disks) throws IOException {
+    try {
+      return open(opener, disks, new DeviceAccess.Exclusive());
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.BUSY) {
+        throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);
+      }
+      throw e;
+    }
+  }
+
+  /**
+   * Closes a disk after a failure. A failure to close is added to the original failure as a
+   * suppressed exception.
+   */
+  public static void closeAfter(Closeable device, Throwable why) {
+    try {
+      device.close();
+    } catch (IOException also) {
+      why.addSuppressed(also);
+    }
+  }
+
+  /** Returns the disk with the given name, which must be in this set. */
+  public BlockDevice named(String disk) {
+    return devices.stream().filter(d -> d.name().equals(disk)).findFirst().orElseThrow();
+  }
+
+  @Override
+  public void close() throws IOException {
+    try (var closer = Closer.create()) {
+      devices.forEach(closer::register);
+    }
+  }
+}

@@ -1,0 +1,69 @@
+package io.mirrorctl.node.daemon.disks;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+
+/**
+ * The parameters for automatically reassembling an array that was in use. The parameters include
+ * all disks that were requested for the array or have belonged to it since, because any of those
+ * disks may have been re-added in the meantime. The options {@code --run} and {@code --force} are
+ * not repeated, because they were an operator's one-time decision. Other nodes may since have
+ * written to a disk that is not available now.
+ *
+ * @param array the array's UUID
+ * @param spares the disks that no superblock requires, which are listed so that the reassembly
+ *     waits for them
+ */
+public record ReassemblyParameters(
+    NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
+
+  /**
+   * Returns a copy that does not wait for spares. A spare may be gone permanently, and can be added
+   * again later.
+   */
+  public ReassemblyParameters withoutSpares() {
+    return new ReassemblyParameters(request, array, ImmutableSet.of());
+  }
+
+  /**
+   * Returns the request that reassembles the array now, from the disks that are readable and still
+   * belong to the array. An unreadable disk is omitted if the superblocks of the other disks do not
+   * expect it. This method blocks.
+   *
+   * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
+   *     disk cannot be read
+   */
+  public NodeRequest.Assemble now(DiskSearch search) throws IOException {
+    Map<UUID, String> there = new LinkedHashMap<>();
+    List<String> missed = new ArrayList<>();
+    Iterator<DiskSearch.ProbeResult> sights = search.probeNamed(request.disks()).iterator();
+    for (String disk : request.disks()) {
+      switch (sights.next()) {
+        case DiskSearch.ProbeResult.Excluded(String why) when spares.contains(disk) ->
+            throw new IOException(why);
+        case DiskSearch.ProbeResult.Excluded(String why) -> missed.add(why);
+        case DiskSearch.ProbeResult.Member(var found, boolean hasCorruptLog)
+            when found.array().equals(array) && !hasCorruptLog ->
+            there.putIfAbsent(found.device(), disk);
+        default -> {} // The disk is no longer a member of this array.
+      }
+    }
+    List<String> disks = List.copyOf(there.values());
+    try (OpenDiskSet open = search.open(disks)) {
+      // Check for missing disks now, before this node joins the array and disturbs the other nodes.
+      ArrayIdentity.checkComplete(open.devices());
+    } catch (ArrayException e) {
+      throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
+    }
+    return NodeRequest.Assemble.of(request.array(), disks).withCoherent(request.coherent());
+  }
+}

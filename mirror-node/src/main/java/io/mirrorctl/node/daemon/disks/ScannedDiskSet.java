@@ -1,0 +1,294 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.node.daemon.disks.DiskSearch.FoundMember;
+import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.function.Predicate;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
+
+/**
+ * An immutable set of disks that a scan has found, with queries about what their superblocks record
+ * about each other.
+ *
+ * <p>The queries about members are meaningful only for the disks of a single array.
+ */
+record ScannedDiskSet(ImmutableList<FoundMember> list) {
+  static final ScannedDiskSet NONE = new ScannedDiskSet(ImmutableList.of());
+
+  static ScannedDiskSet of(Stream<FoundMember> disks) {
+    return new ScannedDiskSet(disks.collect(toImmutableList()));
+  }
+
+  /** Returns the scanned disks that are members of some array. */
+  static ScannedDiskSet among(Collection<ProbeResult> sights) {
+    return of(sights.stream().flatMap(sight -> sight.member().stream()));
+  }
+
+  /**
+   * Returns the members of one array from several sets, without duplicates and sorted by their
+   * kernel names.
+   */
+  static ScannedDiskSet merged(UUID array, ScannedDiskSet... places) {
+    Map<String, FoundMember> disks = new TreeMap<>();
+    Stream.of(places)
+        .flatMap(place -> place.ofArray(array).stream())
+        .forEach(member -> disks.putIfAbsent(DeviceNames.HOST.currentName(member.disk()), member));
+    return of(disks.values().stream());
+  }
+
+  Stream<FoundMember> stream() {
+    return list.stream();
+  }
+
+  boolean isEmpty() {
+    return list.isEmpty();
+  }
+
+  FoundMember first() {
+    return list.getFirst();
+  }
+
+  ScannedDiskSet filter(Predicate<FoundMember> test) {
+    return of(stream().filter(test));
+  }
+
+  ScannedDiskSet plus(ScannedDiskSet more) {
+    return of(Stream.concat(stream(), more.stream()));
+  }
+
+  ScannedDiskSet minus(ScannedDiskSet others) {
+    return filter(found -> !others.list.contains(found));
+  }
+
+  ScannedDiskSet ofArray(UUID array) {
+    return filter(found -> found.array().equals(array));
+  }
+
+  /** Returns the arrays of these disks, in the order of the disks. */
+  List<UUID> arrays() {
+    return stream().map(FoundMember::array).distinct().toList();
+  }
+
+  /** Returns the arrays that have the given name in their superblocks. */
+  List<UUID> arraysNamed(String name) {
+    return arrays().stream()
+        .filter(array -> ofArray(array).first().arrayName().equals(name))
+        .toList();
+  }
+
+  /** Returns the paths or URLs of the disks. */
+  List<String> names() {
+    return stream().map(FoundMember::disk).toList();
+  }
+
+  /** Returns the names of the disks for use in a sentence. */
+  String text() {
+    return String.join(" and ", names());
+  }
+
+  /**
+   * Returns the names of the disks for use in a command, preferring names that survive a reboot.
+   */
+  String asCommandArguments() {
+    return stream()
+        .map(FoundMember::disk)
+        .map(DeviceNames.HOST::best)
+        .map(ShellQuoter::of)
+        .collect(joining(" "));
+  }
+
+  // Queries about the members, as recorded in the superblocks
+
+  /** Returns the authoritative superblock, or an empty result if none of the disks has a role. */
+  private Optional<Superblock> freshest() {
+    return Superblock.freshest(stream().map(FoundMember::superblock));
+  }
+
+  /**
+   * Returns the numbers of the disks that the freshest superblock expects and that are not in this
+   * set.
+   */
+  Set<Integer> absent() {
+    Set<Integer> absent = new TreeSet<>();
+    freshest()
+        .ifPresent(freshest -> {
+          for (int role = 0; role < freshest.raidDisks(); role++) {
+            freshest.holders(role).forEach(absent::add);
+          }
+          stream()
+              .map(FoundMember::superblock)
+              .filter(own -> own.keepsUpWith(freshest))
+              .forEach(own -> absent.remove(own.devNumber()));
+        });
+    return absent;
+  }
+
+  /** Returns whether the array expects no other disk. */
+  boolean isComplete() {
+    return freshest().isPresent() && absent().isEmpty();
+  }
+
+  /** Returns whether this set contains a member for every role. */
+  boolean hasAllRoles() {
+    return isComplete()
+        && freshest()
+            .filter(of ->
+                IntStream.range(0, of.raidDisks())
+                    .allMatch(role -> of.holders(role).findAny().isPresent()))
+            .isPresent();
+  }
+
+  /** Returns whether a disk that was added after the array's creation is expected but absent. */
+  boolean missesAddedDisks() {
+    return absent().stream().anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
+  }
+
+  /**
+   * Returns whether the array still needs the given disk. A disk that has been replaced is no
+   * longer needed.
+   */
+  boolean wants(FoundMember found) {
+    Superblock own = found.superblock();
+    return freshest()
+        .filter(of -> own.isActive() && of.roleOf(own.devNumber()) >= of.raidDisks())
+        .isEmpty();
+  }
+
+  /**
+   * Returns whether the array has continued without the given disk. The device number of such a
+   * disk may now belong to another disk.
+   */
+  boolean isStale(FoundMember found) {
+    Superblock own = found.superblock();
+    return freshest().filter(of -> own.isActive() && !own.keepsUpWith(of)).isPresent();
+  }
+
+  /** Returns whether a disk has a role in the array's current configuration. */
+  boolean hasRole(FoundMember found) {
+    return freshest().isPresent()
+        && found.superblock().isActive()
+        && wants(found)
+        && !isStale(found);
+  }
+
+  /**
+   * Returns the disks in {@code others} that are members missing from this set. A disk that exists
+   * in several copies is not returned.
+   */
+  ScannedDiskSet missedAmong(ScannedDiskSet others) {
+    Optional<Superblock> freshest = freshest();
+    Set<Integer> absent = absent();
+    return others
+        .filter(found ->
+            freshest.isEmpty()
+                || (absent.contains(found.superblock().devNumber())
+                    && found.superblock().keepsUpWith(freshest.get())))
+        .filter(others::isUnique);
+  }
+
+  // Detection of copies
+
+  /**
+   * Returns the disks that have the same device UUID as the given disk: the member, its copies, and
+   * the paths below a multipath device.
+   */
+  ScannedDiskSet twinsOf(FoundMember found) {
+    return filter(one -> one.device().equals(found.device()));
+  }
+
+  private boolean isUnique(FoundMember found) {
+    return twinsOf(found).list.size() == 1;
+  }
+
+  /**
+   * Returns the original among disks with the same device UUID, or several disks if the original
+   * cannot be identified. Superblocks do not identify the original, because a copy that has been
+   * used for a test may look newer.
+   *
+   * @param noted the names of the array's disks when it was last in use on this node
+   */
+  ScannedDiskSet originals(List<String> noted) {
+    ScannedDiskSet whole = filter(twin -> !DeviceNames.HOST.hasHolders(twin.disk()));
+    ScannedDiskSet known = whole.filter(twin -> hasPersistentName(twin, noted));
+    return known.list.size() == 1 ? known : whole.isEmpty() ? this : whole;
+  }
+
+  /**
+   * Returns the disks that lack writes that the other members have, although their superblocks
+   * agree. Such a disk is a member that was restored from a snapshot, or a copy of a member that is
+   * gone. Disks with an outdated superblock are not returned, because the assembly itself detects
+   * them.
+   *
+   * @param noted see {@link #originals}
+   */
+  ScannedDiskSet olderStates(List<String> noted) {
+    return filter(one -> one.hasKernelAssignedName() && !hasPersistentName(one, noted))
+        .filter(one ->
+            stream()
+                .anyMatch(other ->
+                    one.superblock().keepsUpWith(other.superblock()) && one.lacksWritesOf(other)));
+  }
+
+  /**
+   * Returns whether the disk is recorded under a name that refers to the same disk after every
+   * reboot.
+   */
+  private static boolean hasPersistentName(FoundMember found, List<String> noted) {
+    return found.isAt(
+        noted.stream().filter(name -> !DeviceNames.HOST.isKernelAssigned(name)).toList());
+  }
+
+  /**
+   * Returns additional members on block devices that were not specified by name, for example
+   * because a reboot renamed the devices. No operator has confirmed these disks, so each must be
+   * shown to be the original. A copy that was mistaken for the original would be overwritten, or
+   * served as if it were up to date. If all originals are gone, a full set of copies is not
+   * recognized as copies.
+   *
+   * @param host the array's disks among the block devices of the host
+   * @param noted see {@link #originals}
+   */
+  ScannedDiskSet provenAmong(ScannedDiskSet host, List<String> noted) {
+    ScannedDiskSet others =
+        host.filter(found -> !DeviceNames.HOST.hasHolders(found.disk()) && !found.isAt(names()));
+    ScannedDiskSet all = plus(others);
+    // If any disk of the array had a link in /dev/disk, accept only disks that are found through
+    // the recorded links.
+    List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
+    ScannedDiskSet proven =
+        others
+            .filter(all::isUnique)
+            .filter(found -> links.isEmpty() || found.isAt(links))
+            .filter(found -> all.stream().noneMatch(found::isOlderThan));
+    return plus(proven).includesServedDisk(noted) ? NONE : proven;
+  }
+
+  /**
+   * Returns whether this set includes more local disks than the array had. An extra local disk
+   * belongs to a disk server on this host that has not started yet, and opening the disk would lock
+   * that server out.
+   */
+  private boolean includesServedDisk(List<String> noted) {
+    long served = noted.stream().filter(NbdUri::hasNbdScheme).count();
+    long local = names().stream().filter(disk -> !NbdUri.hasNbdScheme(disk)).count();
+    return served > 0
+        && local > 0
+        && (served == noted.size()
+            || local > Math.max(1, first().superblock().raidDisks() - served));
+  }
+}

@@ -1,0 +1,209 @@
+package io.mirrorctl.node.daemon.health;
+
+import com.google.common.collect.Comparators;
+import com.google.common.primitives.Longs;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreEntry;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.dlm.store.WatchDepth;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.io.IOException;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * Shares problems between the nodes of a cluster. Each node keeps its own problems in an ephemeral
+ * ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a change, so
+ * a quiet cluster sends no requests. The entries are informational: no decision depends on them.
+ *
+ * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
+ */
+final class ClusterHealthExchange {
+  private static final String HOME = "/health";
+  private static final String WHAT = "exchanging health reports";
+  private static final int MAX_BYTES = 256 << 10;
+
+  /**
+   * The entry of one node.
+   *
+   * @param shared the names of its shared arrays
+   */
+  record NodeReport(List<String> shared, List<Problem> problems) {
+    NodeReport {
+      shared = List.copyOf(shared);
+      problems = List.copyOf(problems);
+    }
+
+    /**
+     * Encodes the report. If the report is too large, problems are dropped from the end of the
+     * list, where the least severe problems are.
+     */
+    Bytes encode() {
+      Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
+      return data.size() <= MAX_BYTES || problems.isEmpty()
+          ? data
+          : new NodeReport(shared, problems.subList(0, problems.size() / 2)).encode();
+    }
+
+    /** Decodes a report. An entry that this release cannot read is treated as missing. */
+    static Optional<NodeReport> decode(Bytes data) {
+      try {
+        return Optional.ofNullable(JsonMapper.shared().readValue(data.text(), NodeReport.class));
+      } catch (JacksonException e) {
+        return Optional.empty();
+      }
+    }
+  }
+
+  /**
+   * The information that this node has about the other nodes.
+   *
+   * @param reports their reports, by incarnation
+   */
+  record Others(Map<Long, NodeReport> reports, List<OfflineNode> away) {
+    static final Others NONE = new Others(Map.of(), List.of());
+
+    /**
+     * Merges the problems of the other nodes with this node's problems. A problem that several
+     * nodes report is listed once.
+     */
+    List<Problem> mergeWith(NodeReport own) {
+      Map<List<String>, Problem> all = new LinkedHashMap<>();
+      own.problems().forEach(problem -> all.put(identity(problem, own), problem));
+      for (NodeReport report : reports.values()) {
+        for (Problem problem : report.problems()) {
+          boolean observedHere =
+              switch (ProblemCode.of(problem)
+                  .map(ProblemCode::scope)
+                  .orElse(ProblemCode.Scope.NODE)) {
+                case NODE -> false;
+                case ARRAY ->
+                    own.shared().contains(problem.array())
+                        && report.shared().contains(problem.array());
+                case CLUSTER -> true;
+              };
+          if (!observedHere) {
+            all.merge(identity(problem, report), problem, Others::combine);
+          }
+        }
+      }
+      return List.copyOf(all.values());
+    }
+
+    /**
+     * Returns the key by which equal problems are merged. Local arrays of different nodes get
+     * different keys, even if they have the same name.
+     */
+    private static List<String> identity(Problem problem, NodeReport report) {
+      boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());
+      return List.of(
+          problem.code(),
+          problem.severity().name(),
+          problem.array(),
+          problem.subject(),
+          common ? "" : problem.nodes().toString());
+    }
+
+    private static Problem combine(Problem first, Problem second) {
+      return new Problem(
+          first.code(),
+          first.severity(),
+          first.array(),
+          first.subject(),
+          Stream.concat(first.nodes().stream(), second.nodes().stream()).distinct().toList(),
+          Comparators.min(first.since(), second.since()),
+          first.message(),
+          first.advice(),
+          first.command());
+    }
+  }
+
+  private final ClusterMembership membership;
+  private final AtomicLong changes = new AtomicLong();
+  private long changesRead;
+  private @Nullable Incarnation watching;
+  private @Nullable NodeReport published;
+  private Others others = Others.NONE;
+
+  ClusterHealthExchange(ClusterMembership membership) {
+    this.membership = membership;
+  }
+
+  /** Publishes this node's report, and returns the reports of the other nodes. */
+  Others exchange(NodeReport own) throws IOException {
+    ClusterNode node = membership.node();
+    Store store = node.membership().store();
+    if (!node.self().equals(watching)) {
+      watch(node, store);
+    }
+    if (!own.equals(published)) {
+      publish(store, HOME + "/" + node.self().number(), own);
+    }
+    long seen = changes.get();
+    if (seen != changesRead) {
+      others = new Others(read(store, node.self().number()), membership.away());
+      changesRead = seen;
+    }
+    return others;
+  }
+
+  private void watch(ClusterNode node, Store store) throws IOException {
+    // The commit is refused if another node has created the entry.
+    var _ =
+        Await.answer(
+            store.commit(
+                List.of(new StoreOp.Create(HOME, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
+            WHAT);
+    for (String path : List.of(HOME, OfflineNode.STORE_PATH)) {
+      var _ =
+          Await.answer(store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), WHAT);
+    }
+    store.onSession(_ -> changes.incrementAndGet());
+    node.membership().onViewChange(changes::incrementAndGet);
+    changes.incrementAndGet();
+    published = null;
+    watching = node.self();
+  }
+
+  private void publish(Store store, String path, NodeReport report) throws IOException {
+    published = null; // The outcome is unknown if the connection breaks.
+    Optional<StoreEntry> entry = Await.answer(store.read(path), WHAT);
+    StoreOp write =
+        entry.isPresent()
+            ? new StoreOp.Put(path, report.encode(), entry.get().version())
+            : new StoreOp.Create(path, report.encode(), StoreOp.Lifetime.EPHEMERAL);
+    if (Await.answer(store.commit(List.of(write)), WHAT) instanceof CommitResult.Committed) {
+      published = report;
+    }
+  }
+
+  private static Map<Long, NodeReport> read(Store store, long self) throws IOException {
+    Map<Long, NodeReport> reports = new TreeMap<>();
+    for (String name : Await.answer(store.children(HOME), WHAT)) {
+      Long incarnation = Longs.tryParse(name);
+      if (incarnation != null && incarnation != self) {
+        Await.answer(store.read(HOME + "/" + name), WHAT)
+            .map(StoreEntry::data)
+            .flatMap(NodeReport::decode)
+            .ifPresent(report -> reports.put(incarnation, report));
+      }
+    }
+    return reports;
+  }
+}

@@ -1,0 +1,95 @@
+package io.mirrorctl.node.daemon.health;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A condition that a health check currently observes. {@link ProblemTracker} turns a finding into a
+ * problem by adding its history. Only the check that creates a finding modifies it.
+ */
+final class HealthFinding {
+  /** The identity of a problem over time. */
+  record Key(ProblemCode code, String array, String subject) {}
+
+  private final Key key;
+  private final String message;
+  private Severity severity;
+  private String advice;
+  private Optional<String> command = Optional.empty();
+  private boolean planned;
+  private long ageMillis;
+
+  HealthFinding(ProblemCode code, String array, String subject, String message) {
+    this.key = new Key(code, array, subject);
+    this.message = message.endsWith(".") ? message : message + ".";
+    this.severity = code.severity();
+    this.advice = code.remedy().replace("`", "");
+  }
+
+  /** Sets specific advice, which replaces the general remedy of the problem code. */
+  @CanIgnoreReturnValue
+  HealthFinding advice(String text) {
+    advice = text;
+    return this;
+  }
+
+  /** Sets the command that follows the advice. Each argument is quoted for the shell. */
+  @CanIgnoreReturnValue
+  HealthFinding command(String template, String... arguments) {
+    command =
+        Optional.of(template.formatted(Arrays.stream(arguments).map(ShellQuoter::of).toArray()));
+    return this;
+  }
+
+  @CanIgnoreReturnValue
+  HealthFinding severity(Severity value) {
+    severity = value;
+    return this;
+  }
+
+  /** Marks the finding as a result of planned work, which raises no alarm during a grace period. */
+  @CanIgnoreReturnValue
+  HealthFinding planned(boolean value) {
+    planned = value;
+    return this;
+  }
+
+  /** Records how long the condition is known to have existed. */
+  @CanIgnoreReturnValue
+  HealthFinding age(long millis) {
+    ageMillis = Math.max(0, millis);
+    return this;
+  }
+
+  Key key() {
+    return key;
+  }
+
+  boolean isPlanned() {
+    return planned;
+  }
+
+  long ageMillis() {
+    return ageMillis;
+  }
+
+  Problem toProblem(String node, Instant since, boolean inGracePeriod) {
+    return new Problem(
+        key.code().toString(),
+        inGracePeriod ? Severity.INFO : severity,
+        key.array(),
+        key.subject(),
+        List.of(node),
+        since,
+        message,
+        advice,
+        command);
+  }
+}

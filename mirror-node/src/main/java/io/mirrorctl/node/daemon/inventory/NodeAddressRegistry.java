@@ -1,0 +1,162 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.collect.Multimaps;
+import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.Topology;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.URLEncoder;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+
+/**
+ * A directory of the NBD addresses and disk servers of a cluster's nodes. Each node publishes its
+ * own record when it starts. A record remains while its node is down, so that an attaching host
+ * learns the addresses of all nodes.
+ */
+public final class NodeAddressRegistry {
+  private static final System.Logger LOG = System.getLogger(NodeAddressRegistry.class.getName());
+
+  /**
+   * The record that a node publishes.
+   *
+   * @param nbd the URLs at which other hosts can reach the node
+   * @param disks the URLs in the node's {@code disks} setting that name an export
+   */
+  record NodeRecord(String name, List<String> nbd, List<String> disks) {
+    NodeRecord {
+      requireNonNull(name);
+      nbd = nbd.stream().map(url -> NbdUri.parse(url).toString()).toList();
+      disks = disks.stream().map(url -> NbdUri.parse(url).toString()).toList();
+    }
+  }
+
+  private final NodeConfig config;
+  private final Optional<ClusterMembership> membership;
+
+  public NodeAddressRegistry(NodeConfig config, Optional<ClusterMembership> membership) {
+    this.config = config;
+    this.membership = membership;
+  }
+
+  /**
+   * Publishes this node's record. A failure is only logged, because the node can serve clients
+   * without the record.
+   */
+  public void publish(List<Endpoint> addresses) {
+    if (membership.isEmpty()) {
+      return;
+    }
+    List<String> nbd =
+        addresses.stream()
+            .flatMap(address -> fromOtherHosts(address).stream())
+            .map(address -> new NbdUri(requiresTls(), address, "", Optional.empty()).toString())
+            .toList();
+    List<String> disks =
+        config.scan().disks().stream()
+            .filter(disk -> NbdUri.hasNbdScheme(disk) && !NbdUri.parse(disk).export().isEmpty())
+            .toList();
+    try {
+      records()
+          .update(
+              "node-" + URLEncoder.encode(config.name(), UTF_8),
+              _ -> VersionedJson.encode(new NodeRecord(config.name(), nbd, disks)));
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "other hosts cannot discover this node until it is restarted: {0}",
+          e.getMessage());
+    }
+  }
+
+  /**
+   * Returns the address at which other hosts reach the given listening address. Returns empty for a
+   * local address, such as loopback, which would lead another host to a different server.
+   */
+  static Optional<Endpoint> fromOtherHosts(Endpoint address) {
+    if (!(address instanceof Endpoint.Tcp(String host, int port)) || host.equals("localhost")) {
+      return Optional.empty();
+    }
+    boolean numeric = InetAddresses.isInetAddress(host);
+    if (host.isEmpty() || (numeric && InetAddresses.forString(host).isAnyLocalAddress())) {
+      return Optional.of(new Endpoint.Tcp(HostName.local(), port));
+    }
+    return numeric && InetAddresses.forString(host).isLoopbackAddress()
+        ? Optional.empty()
+        : Optional.of(address);
+  }
+
+  /** Reads the directory. The addresses of ejected nodes are omitted. */
+  public Topology topology(Set<String> sharedArrays) throws IOException {
+    List<String> peers = new ArrayList<>();
+    Map<String, String> disks = new TreeMap<>();
+    if (membership.isPresent()) {
+      List<NodeRecord> nodes = load();
+      Set<String> others = new HashSet<>();
+      membership.get().members().nodes().forEach(node -> others.add(node.name()));
+      membership.get().away().forEach(node -> others.add(node.name()));
+      others.remove(config.name());
+      for (NodeRecord node : nodes) {
+        if (others.contains(node.name())) {
+          peers.addAll(node.nbd());
+        }
+        // Omit a short name (node:export) that would match several disks.
+        Multimaps.index(node.disks(), url -> NbdUri.parse(url).export())
+            .asMap()
+            .forEach((export, urls) -> {
+              if (urls.size() == 1) {
+                disks.put(node.name() + ":" + export, urls.iterator().next());
+              }
+            });
+      }
+    }
+    NbdClientTls tls = config.diskTls();
+    return new Topology(
+        membership.map(ClusterMembership::cluster),
+        peers,
+        disks,
+        sharedArrays,
+        requiresTls(),
+        tls.authorities().map(Path::toAbsolutePath),
+        tls.certificate().map(Path::toAbsolutePath),
+        tls.key().map(Path::toAbsolutePath));
+  }
+
+  private List<NodeRecord> load() throws IOException {
+    List<NodeRecord> nodes = new ArrayList<>();
+    records()
+        .readAll()
+        .forEach((name, text) -> {
+          try {
+            nodes.add(VersionedJson.decode(text, NodeRecord.class));
+          } catch (IOException e) {
+            LOG.log(Level.WARNING, "ignoring the record /directory/{0}: {1}", name, e.getMessage());
+          }
+        });
+    return nodes;
+  }
+
+  private boolean requiresTls() {
+    return config.tls().mode() == NbdTls.Mode.REQUIRE && !config.nbd().isEmpty();
+  }
+
+  private ZooKeeperRecordStore records() {
+    return new ZooKeeperRecordStore(membership.orElseThrow(), "directory");
+  }
+}

@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.TreeMap;
+import java.util.concurrent.Future;
+import org.jspecify.annotations.Nullable;
+
+/** A record store in ZooKeeper, whose records all nodes of a cluster share. */
+final class ZooKeeperRecordStore implements RecordStore {
+  private static final Duration TIMEOUT = Duration.ofSeconds(15);
+
+  private final ClusterMembership membership;
+  private final String kind;
+  private @Nullable Incarnation watcher;
+
+  ZooKeeperRecordStore(ClusterMembership membership, String kind) {
+    this.membership = membership;
+    this.kind = kind;
+  }
+
+  /**
+   * Ensures that the node's current session reports changes. For each new session, the listener is
+   * also called once, because changes may have been missed.
+   */
+  synchronized void watch(Runnable listener) throws IOException {
+    Incarnation self = membership.node().self();
+    if (!self.equals(watcher)) {
+      var _ = result(records().watch(listener));
+      watcher = self;
+      listener.run();
+    }
+  }
+
+  @Override
+  public Map<String, String> readAll() throws IOException {
+    SharedRecords records = records();
+    Map<String, String> texts = new TreeMap<>();
+    for (String name : result(records.names())) {
+      result(records.read(name)).ifPresent(record -> texts.put(name, record.text()));
+    }
+    return texts;
+  }
+
+  @Override
+  public void update(String name, Update update) throws IOException {
+    SharedRecords records = records();
+    RecordUpdateResult outcome;
+    do {
+      Optional<SharedRecord> current = result(records.read(name));
+      String text = update.apply(current.map(SharedRecord::text));
+      if (current.isPresent() && current.get().text().equals(text)) {
+        return;
+      }
+      OptionalInt version = current.stream().mapToInt(SharedRecord::version).findAny();
+      outcome = result(records.put(name, text, version));
+    } while (outcome instanceof RecordUpdateResult.Outdated);
+    if (outcome instanceof RecordUpdateResult.Over) {
+      throw new IOException("the node has lost its cluster membership; retry when it has rejoined");
+    }
+  }
+
+  private SharedRecords records() throws IOException {
+    return new SharedRecords(membership.node().lockspaces(), kind);
+  }
+
+  private <T> T result(Future<T> future) throws IOException {
+    return Await.answer(future, TIMEOUT, "the cluster's records in /" + kind);
+  }
+}

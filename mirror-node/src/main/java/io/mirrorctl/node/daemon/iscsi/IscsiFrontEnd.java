@@ -1,0 +1,341 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import com.google.common.base.Joiner;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.TerminalTextEscaper;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import io.mirrorctl.node.daemon.nbd.LunWriteProtection;
+import io.mirrorctl.node.targets.NodeTargetManager;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetConfigApplier;
+import io.mirrorctl.node.targets.TargetConfigSerializer;
+import io.mirrorctl.node.targets.TargetRegistry;
+import io.mirrorctl.node.targets.TargetStatus;
+import io.mirrorctl.node.targets.WantedTarget;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.BooleanSupplier;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The iSCSI front end of a node. The front end manages the node's targets, their portals and, in a
+ * cluster, the node's role as a head.
+ *
+ * <p>Threading: safe to call from any thread once the front end is serving.
+ */
+public final class IscsiFrontEnd implements ProtocolFrontEnd {
+  private static final System.Logger LOG = System.getLogger(IscsiFrontEnd.class.getName());
+
+  private final String name;
+  private final TargetConfig config;
+  private final Optional<ClusterMembership> membership;
+  private final EventFeed events;
+  private final Env env;
+
+  /** The node's targets, or empty if the node has nowhere to store targets. */
+  private final Optional<NodeTargetManager> targets;
+
+  private final Optional<ClusterTargetWatcher> news;
+  private final Optional<Portals> portals;
+  private final Optional<TargetConfigApplier> wanted;
+  private volatile @Nullable IscsiHead head;
+
+  public IscsiFrontEnd(
+      NodeConfig node,
+      RunningArrayRegistry arrays,
+      LunWriteProtection claims,
+      Optional<ClusterMembership> membership,
+      EventFeed events,
+      Env env) {
+    this.name = node.name();
+    this.config = node.targets();
+    this.membership = membership;
+    this.events = events;
+    this.env = env;
+    var luns = new NodeLunArrayProvider(name, arrays, claims, membership, env);
+    var logins = new Logins(events);
+    this.targets =
+        membership.isPresent()
+            ? Optional.of(new NodeTargetManager(name, luns, logins, env))
+            : config
+                .directory()
+                .map(directory -> new NodeTargetManager(name, directory, luns, logins, env));
+    this.news =
+        targets.filter(_ -> membership.isPresent()).map(all -> new ClusterTargetWatcher(all, env));
+    this.portals =
+        targets
+            .filter(_ -> !config.portals().isEmpty())
+            .map(all -> new Portals(config, node.allowed(), all, env));
+    this.wanted = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
+  }
+
+  /** Reports refused logins and lost sessions as events. */
+  private record Logins(EventFeed events) implements LoginReport {
+    @Override
+    public void refused(String initiator, String message) {
+      warn(
+          NodeEventFactory.loginRefused(
+              events.now(), TerminalTextEscaper.of(initiator), TerminalTextEscaper.of(message)));
+    }
+
+    @Override
+    public void lost(String initiator, String message) {
+      warn(
+          NodeEventFactory.sessionLost(
+              events.now(), TerminalTextEscaper.of(initiator), TerminalTextEscaper.of(message)));
+    }
+
+    private void warn(NodeEvent event) {
+      events.publish(event, LOG, Level.WARNING);
+    }
+  }
+
+  /**
+   * Validates the iSCSI settings of a configuration, with the same checks as at startup.
+   *
+   * @throws IOException if no node could start with the configuration; the message gives the reason
+   */
+  public static void check(NodeConfig config) throws IOException {
+    TargetConfig targets = config.targets();
+    boolean isWanted = !targets.portals().isEmpty() || !targets.wanted().isEmpty();
+    if (targets.interlink().isPresent()
+        && (config.cluster().isEmpty() || targets.portals().isEmpty())) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          ("node %s cannot use --interlink: only nodes of a cluster that serve iSCSI"
+                  + " use an interlink; add --cluster and --iscsi, or omit --interlink")
+              .formatted(config.name()));
+    }
+    if (targets.interlink().isPresent()) {
+      targets.interlink().get().check(config.name());
+    }
+    if (config.cluster().isPresent()) {
+      if (isWanted && targets.portals().isEmpty()) {
+        throw new CommandException(
+            ExitCode.USAGE,
+            ("node %s cannot create the targets of its configuration: in a cluster, only"
+                    + " a node that serves iSCSI can create targets; add --iscsi, or remove the"
+                    + " targets from the configuration")
+                .formatted(config.name()));
+      }
+    } else if (isWanted && targets.directory().isEmpty()) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "node %s cannot serve iSCSI: it has no directory for its targets"
+              .formatted(config.name()));
+    }
+  }
+
+  /**
+   * Loads the targets to determine which arrays are LUNs, before NBD clients can write to any
+   * array.
+   */
+  @Override
+  public void load() throws IOException {
+    if (membership.isPresent()) {
+      news.orElseThrow().begin(membership.get().node());
+    } else if (targets.isPresent()) {
+      try {
+        targets.get().load();
+      } catch (IOException e) {
+        if (portals.isPresent()) {
+          throw e;
+        }
+        LOG.log(Level.WARNING, "cannot load the iSCSI targets: {0}", e.getMessage());
+      }
+    }
+  }
+
+  /**
+   * Creates the configured targets on a standalone node. In a cluster, the head creates the targets
+   * instead.
+   */
+  @Override
+  public void configure() throws IOException {
+    if (wanted.isPresent() && membership.isEmpty()) {
+      var _ = ConfiguredLunCreator.create(wanted.get(), events, env);
+    }
+  }
+
+  /**
+   * Starts accepting initiators, or stands by while another node serves them.
+   *
+   * @param unwanted see {@link IscsiHead#begin}
+   */
+  @Override
+  public void serve(BooleanSupplier unwanted) throws IOException {
+    if (portals.isPresent() && membership.isPresent()) {
+      var next =
+          new IscsiHead(
+              name,
+              targets.orElseThrow(),
+              portals.get(),
+              wanted.orElseThrow(),
+              config.interlink(),
+              events,
+              env);
+      head = next;
+      next.begin(membership.get().node(), unwanted);
+    } else if (portals.isPresent()) {
+      portals.get().open(Portals.Side.SINGLE, targets.orElseThrow()::servedAt);
+    }
+  }
+
+  /**
+   * Returns the components that use the cluster, in dependency order. The target watcher precedes
+   * the arrays, because NBD clients must not write to an array that has become a LUN in the
+   * meantime.
+   */
+  public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
+    IscsiHead last = head;
+    return last == null
+        ? List.of(news.orElseThrow(), arrays)
+        : List.of(news.orElseThrow(), arrays, last);
+  }
+
+  /** Returns the targets, for commands that require them. */
+  public NodeTargetManager targets() throws ArrayException {
+    return targets.orElseThrow(() ->
+        ArrayException.failed(
+            "node %s has no directory in which to store iSCSI targets; start it with mirrorctl node"
+                .formatted(name)));
+  }
+
+  /**
+   * Changes a target, and returns a description of the change. The description includes a warning
+   * if the node's next start may undo the change.
+   */
+  public String change(TargetChange change) throws IOException, InterruptedException {
+    String done = targets().operations().change(change);
+    wanted.orElseThrow().changed(change);
+    return config.wanted().stream().map(WantedTarget::name).anyMatch(change.target()::equals)
+        ? done
+            + "; the configuration file names this target, so the node's next start can undo this change: save it with mirrorctl config"
+        : done;
+  }
+
+  /**
+   * Returns the {@code targets} entries of a configuration file that reproduces the current state.
+   * The list is empty for a cluster node without portals, because such a node cannot start with
+   * configured targets.
+   */
+  public List<Map<String, Object>> configEntries() {
+    if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {
+      return List.of();
+    }
+    return wanted.get().current().stream().map(TargetConfigSerializer::of).toList();
+  }
+
+  public List<TargetStatus> list() {
+    return known().map(TargetRegistry::list).orElse(List.of());
+  }
+
+  private Optional<TargetRegistry> known() {
+    return targets.map(NodeTargetManager::known);
+  }
+
+  /** Returns how initiators use an array, or an empty result if the array is not a LUN. */
+  public Optional<TargetRegistry.Use> use(UUID array) throws IOException {
+    return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
+  }
+
+  @Override
+  public void checkUnused(RunningArray array) throws IOException {
+    String arrayName = array.name();
+    Optional<TargetRegistry.Use> use =
+        use(array.uuid())
+            .filter(lun -> lun.lun().canBeServedFrom(arrayName, array.request().readOnly()));
+    if (use.isPresent() && !use.get().initiators().isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s is not stopped: it is %s, and %s may be using it; log out there, or remove the LUN with mirrorctl target unmap %s %d"
+              .formatted(
+                  arrayName,
+                  use.get(),
+                  String.join(", ", use.get().initiators()),
+                  use.get().target(),
+                  use.get().lun().number()));
+    }
+  }
+
+  /** Notifies the targets that an array has been assembled or stopped. */
+  @Override
+  public void arraysChanged() {
+    targets.ifPresent(NodeTargetManager::arraysChanged);
+  }
+
+  public List<String> headsWithoutAddress() {
+    return known().map(TargetRegistry::headsWithoutAddress).orElse(List.of());
+  }
+
+  /** Returns the addresses of the portals; see {@link Portals#addresses}. */
+  @Override
+  public List<Endpoint> addresses() {
+    return portals.map(Portals::addresses).orElse(List.of());
+  }
+
+  /** Returns the traffic counters by target; see {@link Portals#traffic}. */
+  public Map<String, TargetTraffic> traffic() {
+    return portals.map(Portals::traffic).orElse(Map.of());
+  }
+
+  /** Returns the iSCSI part of the line that a node prints when it is ready to serve. */
+  @Override
+  public String readyWords() {
+    if (portals.isEmpty()) {
+      return "";
+    }
+    String words = " iscsi=" + Joiner.on(',').join(addresses());
+    if (membership.isEmpty()) {
+      return words;
+    }
+    List<String> all = known().orElseThrow().portals();
+    return words
+        + " iscsi-head="
+        + known().orElseThrow().head().orElse("")
+        + (all.isEmpty() ? "" : " iscsi-portals=" + String.join(",", all));
+  }
+
+  /** Stops serving the targets, so that another node of the cluster can serve them. */
+  @Override
+  public void handOver() {
+    IscsiHead last = head;
+    if (last != null) {
+      last.close();
+    }
+  }
+
+  /** Completes the commands in flight and disconnects the initiators. */
+  @Override
+  public void disconnectClients() throws IOException {
+    try (var _ = portals.orElse(null)) {
+      handOver();
+    }
+  }
+
+  /** Releases the targets. Called after the arrays have stopped. */
+  @Override
+  public void close() throws IOException {
+    if (targets.isPresent()) {
+      targets.get().close();
+    }
+  }
+}

@@ -1,0 +1,269 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayRedo;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ArrayNoteArea;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.nbd.LunWriteProtection;
+import io.mirrorctl.node.targets.LunArrayProvider;
+import io.mirrorctl.node.targets.LunLabel;
+import io.mirrorctl.node.targets.LunLabelStore;
+import io.mirrorctl.node.targets.TargetRecord;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import org.jspecify.annotations.Nullable;
+
+/** The adapter that makes this node's arrays available to its iSCSI targets as LUNs. */
+final class NodeLunArrayProvider implements LunArrayProvider {
+  private static final System.Logger LOG = System.getLogger(NodeLunArrayProvider.class.getName());
+
+  private final RunningArrayRegistry arrays;
+  private final LunWriteProtection claims;
+  private final LunLabelStore cards;
+  private final Optional<ClusterMembership> membership;
+  private final Env env;
+
+  /** The admission checks of all LUNs of this node. */
+  private final Set<AdmissionCheck> luns = ConcurrentHashMap.newKeySet();
+
+  NodeLunArrayProvider(
+      String node,
+      RunningArrayRegistry arrays,
+      LunWriteProtection claims,
+      Optional<ClusterMembership> membership,
+      Env env) {
+    this.arrays = arrays;
+    this.claims = claims;
+    this.cards = new DiskLabels(node, arrays, membership);
+    this.membership = membership;
+    this.env = env;
+    arrays.beforeUse(NodeLunArrayProvider::maintainLabel);
+    arrays.beforeUse(array -> luns.forEach(lun -> lun.evaluate(array)));
+  }
+
+  /**
+   * Maintains the LUN label of an array. Even an array that is not a LUN of this node may have a
+   * label, which a later {@code target map} command needs.
+   */
+  private static void maintainLabel(RunningArray array) {
+    try {
+      array.mirror().note().maintain();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: cannot check the LUN label: {1}", array.name(), e.getMessage());
+    }
+  }
+
+  @Override
+  public LunLabelStore cards() {
+    return cards;
+  }
+
+  @Override
+  public ArrayProperties find(String name) throws IOException {
+    RunningArray array = arrays.find(name);
+    if (membership.isPresent() && array.shared().isEmpty()) {
+      throw ArrayException.failed(
+          ("%s is not a clustered array, but a LUN of a cluster must be available to all"
+                  + " its nodes; create a clustered array with mirrorctl create NAME DISK DISK"
+                  + " --cluster %s")
+              .formatted(name, membership.get().cluster()));
+    }
+    BlockDevice device = array.clients();
+    Set<DeviceFeature> features = device.features();
+    return new ArrayProperties(
+        array.uuid(),
+        device.blockSizes().minimum(),
+        device.blockSizes().preferred(),
+        features.contains(DeviceFeature.DISCARD) && features.contains(DeviceFeature.DISCARD_ZEROES),
+        features.contains(DeviceFeature.READ_ONLY),
+        array.request().coherent());
+  }
+
+  /** Returns whether it is certain that no I/O started by a dead node can still reach the array. */
+  private boolean isTakeoverComplete(RunningArray array) {
+    if (membership.isEmpty() || array.shared().isEmpty()) {
+      return true;
+    }
+    try {
+      return membership.get().node().hasTakenOver(array.shared().get());
+    } catch (CommandException e) {
+      return false;
+    }
+  }
+
+  @Override
+  public BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+    UUID array = MdUuid.parse(lun.uuid());
+    Optional<AdmissionCheck> admitted = admission.map(one -> new AdmissionCheck(array, one));
+    admitted.ifPresent(one -> {
+      luns.add(one);
+      arrays.find(array).findFirst().ifPresent(one::evaluate);
+    });
+    return new RevocableLunDevice(
+        new LunDevice(
+            arrays,
+            found ->
+                lun.canBeServedFrom(found.name(), found.request().readOnly())
+                    && (!ordered || found.request().coherent())
+                    && (lun.sharedWithNbd() || claims.isExclusive(array))
+                    && admitted.stream().allMatch(one -> one.isAdmitted(found)),
+            this::isTakeoverComplete,
+            () -> admitted.ifPresent(luns::remove),
+            array,
+            lun.array(),
+            env),
+        env);
+  }
+
+  /**
+   * A check of whether a LUN may use an array. The check runs before the array comes into use,
+   * because the check may block on the disks.
+   */
+  private static final class AdmissionCheck {
+    private final UUID uuid;
+    private final Admission admission;
+    private volatile @Nullable RunningArray last;
+
+    AdmissionCheck(UUID uuid, Admission admission) {
+      this.uuid = uuid;
+      this.admission = admission;
+    }
+
+    synchronized void evaluate(RunningArray array) {
+      if (!array.uuid().equals(uuid) || isAdmitted(array)) {
+        return;
+      }
+      try {
+        if (admission.admits(new DiskLabels.Disks(array))) {
+          last = array;
+        }
+      } catch (IOException e) {
+        LOG.log(Level.ERROR, "{0} is not served as a LUN: {1}", array.name(), e.getMessage());
+      }
+    }
+
+    boolean isAdmitted(RunningArray array) {
+      return Objects.equals(last, array);
+    }
+  }
+
+  @Override
+  public void claim(UUID array) throws IOException {
+    claims.claim(array);
+  }
+
+  @Override
+  public void claimEverywhere(UUID array) throws IOException {
+    claims.claimEverywhere(array);
+  }
+
+  @Override
+  public List<String> claimElsewhere(UUID array) {
+    return claims.claimElsewhere(array);
+  }
+
+  @Override
+  public void keepAtomicWrites(UUID uuid, boolean keeps, boolean force) throws IOException {
+    Optional<RunningArray> array = arrays.find(uuid).findFirst();
+    if (array.isPresent()) {
+      ArrayRedo redo = array.get().mirror().redo();
+      if (keeps) {
+        redo.create(force);
+      } else {
+        releaseRedoArea(redo, array.get());
+      }
+    } else if (keeps) {
+      throw new IOException("the array is no longer in use on this node");
+    }
+  }
+
+  private static void releaseRedoArea(ArrayRedo redo, RunningArray array) throws IOException {
+    try {
+      redo.erase();
+    } catch (ArrayException e) {
+      if (array.shared().isEmpty()) {
+        throw e;
+      }
+      LOG.log(
+          Level.WARNING,
+          "{0}: the end of the array remains reserved for atomic writes: {1}",
+          array.name(),
+          e.getMessage());
+    }
+  }
+
+  @Override
+  public void release(UUID array) {
+    claims.release(array);
+  }
+
+  /** LUN labels that are stored in the note area on the disks of the arrays that this node uses. */
+  private record DiskLabels(
+      String node, RunningArrayRegistry arrays, Optional<ClusterMembership> membership)
+      implements LunLabelStore {
+
+    @Override
+    public String owner() throws IOException {
+      return membership.isEmpty()
+          ? "node " + node
+          : "cluster %s %s"
+              .formatted(membership.get().cluster(), membership.get().node().ensemble());
+    }
+
+    @Override
+    public Optional<LabelStorage> of(UUID array) {
+      return arrays.find(array).findFirst().map(Disks::new);
+    }
+
+    /** The disks of an array that is in use or about to come into use. */
+    record Disks(RunningArray array) implements LabelStorage {
+
+      @Override
+      public StoredLabel read() throws IOException {
+        Optional<ArrayNoteArea.Note> note = array.mirror().note().read();
+        if (note.isEmpty()) {
+          return new StoredLabel(0, Optional.empty());
+        }
+
+        return new StoredLabel(
+            note.get().number(),
+            LunLabel.read(note.get(), array.mirror().note().isStale(note.get())));
+      }
+
+      @Override
+      public long write(Optional<LunLabel> card) throws IOException {
+        if (array.request().readOnly()) {
+          return 0;
+        }
+        long number =
+            array
+                .mirror()
+                .note()
+                .write(
+                    card.map(LunLabel::encode).orElse(""),
+                    card.map(LunLabel::attributes).orElse(0));
+        if (number == 0 && card.isPresent()) {
+          LOG.log(
+              Level.WARNING,
+              "{0}: the disks have no room to store the reservations of initiators, so"
+                  + " the reservations are kept only on this node",
+              array.name());
+        }
+        return number;
+      }
+    }
+  }
+}

@@ -1,0 +1,67 @@
+package io.mirrorctl.node.daemon.nbd;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFileAttributes;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.List;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * An NBD socket beside the control socket, through which {@code attach} reaches a node that has no
+ * NBD address. Like the control socket, this socket is accessible only to the node's user and root.
+ */
+final class LocalNbdSocket implements Closeable {
+  private static final System.Logger LOG = System.getLogger(LocalNbdSocket.class.getName());
+
+  private volatile Optional<NbdServer> server = Optional.empty();
+  private @Nullable Path directory;
+
+  /** Starts listening. Nothing else depends on this socket, so a failure is only logged. */
+  synchronized void open(Path controlSocket, NbdExports exports, Env env) {
+    Path path = controlSocket.resolveSibling(controlSocket.getFileName() + ".d");
+    var ownerOnly = PosixFilePermissions.fromString("rwx------");
+    try {
+      Files.createDirectories(path, PosixFilePermissions.asFileAttribute(ownerOnly));
+      var found = Files.readAttributes(path, PosixFileAttributes.class, LinkOption.NOFOLLOW_LINKS);
+      if (!found.permissions().equals(ownerOnly)
+          || !found.owner().equals(Files.getOwner(controlSocket))) {
+        throw new IOException(path + " is accessible to other users");
+      }
+      directory = path;
+      server =
+          Optional.of(
+              NbdServer.start(
+                  NbdServerConfig.on(new Endpoint.Unix(path.resolve("nbd"))), exports, env));
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "attach cannot use this node unless you start it with --nbd: {0}",
+          e.getMessage());
+    }
+  }
+
+  List<Endpoint> addresses() {
+    return server.map(NbdServer::addresses).orElse(List.of());
+  }
+
+  @Override
+  public synchronized void close() throws IOException {
+    if (server.isPresent()) {
+      server.get().close();
+    }
+    if (directory != null) {
+      boolean _ = directory.toFile().delete();
+    }
+  }
+}

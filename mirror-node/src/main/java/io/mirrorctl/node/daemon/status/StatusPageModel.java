@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.status;
+
+import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.BlockedOperation;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.status.RequestRateTracker.Traffic;
+import io.mirrorctl.node.targets.TargetRegistry;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The data that the status page at {@code /} shows. The component names are the keys of its JSON,
+ * which only that page reads. Times are milliseconds since 1970.
+ *
+ * @param node the name of this node
+ * @param paths the paths to the targets that several nodes serve
+ * @param absent the arrays that should be running here but are not
+ * @param events the recent events, newest first
+ */
+@JsonInclude(JsonInclude.Include.NON_ABSENT)
+record StatusPageModel(
+    String node,
+    Optional<String> cluster,
+    Health health,
+    List<Shown> arrays,
+    List<Absent> absent,
+    List<Peer> nodes,
+    List<TargetStatus> targets,
+    List<TargetRegistry.HeadPath> paths,
+    List<BlockedOperation> waits,
+    List<RecentEvent> events) {
+
+  /** An event as the page lists it. */
+  record RecentEvent(String time, Severity severity, String text) {}
+
+  /**
+   * A running array.
+   *
+   * @param traffic the recent traffic of its clients
+   * @param disks the recent traffic of its disks, in the same order as in the detail
+   * @param maps the dirty maps of the slots in use
+   * @param windows the ranges that other nodes are copying
+   * @param state the state that {@code status} shows
+   */
+  record Shown(
+      ArrayDetail detail,
+      List<Traffic> traffic,
+      List<List<Traffic>> disks,
+      List<DirtyChunkMap> maps,
+      List<Window> windows,
+      String state) {}
+
+  /**
+   * A resync window: a range that another node is copying and in which this node does not write.
+   */
+  record Window(String node, long fromBytes, long toBytes) {
+    static Window of(String node, SectorRange range) {
+      return new Window(node, range.startBytes(), range.startBytes() + range.lengthBytes());
+    }
+  }
+
+  /** An array that is not running on this node. */
+  record Absent(String name, String state, String reason) {}
+
+  /**
+   * A node of the cluster.
+   *
+   * @param state up, silent, joining, stopping, left, lost or halted
+   * @param since the time at which the node departed or was last heard from
+   * @param waiting the reason why the takeover of the node is delayed
+   */
+  @JsonInclude(JsonInclude.Include.NON_ABSENT)
+  record Peer(
+      String name, int number, String state, Optional<Long> since, Optional<String> waiting) {}
+}

@@ -1,0 +1,376 @@
+package io.mirrorctl.node.targets;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCodec;
+import io.mirrorctl.scsi.state.LunStore;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+
+/**
+ * The store for a cluster's targets. The targets are kept in records that all nodes share; see
+ * docs/reference/formats.md. Any node may read the records. A target is changed only by its single
+ * head, or by a head that holds the {@link TargetChangeLock}.
+ */
+public final class ClusterTargetStore implements TargetStore {
+  private static final String HEAD = "head";
+
+  private final Lockspace.Node node;
+  private final SharedRecords targets;
+  private final SharedRecords luns;
+  private final SharedRecords heads;
+  private final SharedRecords numbers;
+  private final SharedRecords configured;
+  private final Map<Integer, OwnRecord> own = new HashMap<>();
+
+  /**
+   * Creates the store.
+   *
+   * @param node one incarnation of this node
+   */
+  public ClusterTargetStore(Lockspace.Node node) {
+    this.node = node;
+    this.targets = new SharedRecords(node, "targets");
+    this.luns = new SharedRecords(node, "luns");
+    this.heads = new SharedRecords(node, "heads");
+    this.numbers = new SharedRecords(node, "numbers");
+    this.configured = new SharedRecords(node, "configured");
+  }
+
+  /** Runs a task whenever the targets or their heads may have changed. The task must not block. */
+  public void watch(Runnable task) throws IOException {
+    var _ = Await.answer(targets.watch(task), "watching the targets");
+    var _ = Await.answer(heads.watch(task), "watching the heads of the targets");
+  }
+
+  @Override
+  public List<TargetRecord> read() throws IOException {
+    List<TargetRecord> all = new ArrayList<>();
+    for (String name : Await.answer(targets.names(), "listing the targets")) {
+      Optional<SharedRecord> record = Await.answer(targets.read(name), "reading target " + name);
+      if (record.isPresent()) {
+        all.add(decode(name, record.get().text()));
+      }
+    }
+    return all;
+  }
+
+  private static TargetRecord decode(String name, String text) throws IOException {
+    try {
+      TargetRecord target = TargetRecord.decode(text);
+      checkArgument(target.name().equals(name), "the record belongs to %s", target.name());
+      return target;
+    } catch (IOException | IllegalArgumentException e) {
+      throw new IOException(
+          "the cluster's record of target %s cannot be used: %s; run the same release on all nodes"
+              .formatted(name, e.getMessage()),
+          e);
+    }
+  }
+
+  private OwnRecord target(String name) {
+    // Another head may have changed the record.
+    return new OwnRecord(targets, name, "target " + name);
+  }
+
+  @Override
+  public void put(TargetRecord target) throws IOException {
+    target(target.name()).write(target.encode());
+  }
+
+  @Override
+  public void remove(String name) throws IOException {
+    target(name).remove();
+    numbersOf(name).remove();
+  }
+
+  private OwnRecord numbersOf(String target) {
+    return new OwnRecord(numbers, target, "the former LUN numbers of " + target);
+  }
+
+  @Override
+  public ReleasedLunNumbers numbers(String target) throws IOException {
+    Optional<String> text = numbersOf(target).read();
+    try {
+      return text.map(ReleasedLunNumbers::decode).orElse(ReleasedLunNumbers.NONE);
+    } catch (IllegalArgumentException e) {
+      throw new IOException(
+          "the cluster's record of the former LUN numbers of %s cannot be used: %s"
+              .formatted(target, e.getMessage()),
+          e);
+    }
+  }
+
+  @Override
+  public void putNumbers(String target, ReleasedLunNumbers now) throws IOException {
+    numbersOf(target).write(now.encode());
+  }
+
+  private OwnRecord record(UUID array) {
+    return new OwnRecord(luns, array.toString(), "the LUN record of array " + array);
+  }
+
+  @Override
+  public LunStore lun(UUID array) {
+    OwnRecord record = record(array);
+    return new LunStore() {
+      @Override
+      public Optional<LunRecord> load() throws IOException {
+        Optional<String> text = record.read();
+        return text.isPresent() ? Optional.of(LunRecordCodec.decode(text.get())) : Optional.empty();
+      }
+
+      @Override
+      public boolean canLose() {
+        // A missing LUN record has been lost, because the record is written before a target refers
+        // to the array.
+        return true;
+      }
+
+      @Override
+      public int maxBytes() {
+        return SharedRecords.MAX_BYTES;
+      }
+
+      @Override
+      public void save(LunRecord changed) throws IOException {
+        record.write(LunRecordCodec.encode(changed));
+      }
+    };
+  }
+
+  /** Returns the WWIDs in all valid LUN records. The records are read concurrently. */
+  Map<UUID, Long> identities() throws IOException {
+    var reads = Maps.toMap(luns(), array -> luns.read(array.toString()));
+    Map<UUID, Long> all = new HashMap<>();
+    for (var read : reads.entrySet()) {
+      Await.answer(read.getValue().exceptionally(_ -> Optional.empty()), "reading a LUN record")
+          .flatMap(ClusterTargetStore::identity)
+          .ifPresent(wwid -> all.put(read.getKey(), wwid));
+    }
+    return all;
+  }
+
+  private static Optional<Long> identity(SharedRecord record) {
+    try {
+      return Optional.of(LunRecordCodec.decode(record.text()).identity());
+    } catch (IOException e) {
+      return Optional.empty(); // The head that serves the LUN reports the damaged record.
+    }
+  }
+
+  /** Returns the arrays that have a LUN record. */
+  List<UUID> luns() throws IOException {
+    return Await.answer(luns.names(), "listing the LUN records").stream()
+        .map(UUID::fromString)
+        .toList();
+  }
+
+  @Override
+  public void removeLun(UUID array) throws IOException {
+    record(array).remove();
+  }
+
+  /** Returns the texts of all {@link TargetConfigDigests} records, by name. */
+  Map<String, String> configDigests() throws IOException {
+    Map<String, String> all = new HashMap<>();
+    for (String name : Await.answer(configured.names(), "listing the configuration digests")) {
+      configDigestsOf(name).read().ifPresent(text -> all.put(name, text));
+    }
+    return all;
+  }
+
+  void putConfigDigests(String name, String text) throws IOException {
+    configDigestsOf(name).write(text);
+  }
+
+  private OwnRecord configDigestsOf(String name) {
+    return new OwnRecord(configured, name, "the configuration digests of a node");
+  }
+
+  // The head of the targets without a mode
+
+  /**
+   * Returns whether this node was the last node to serve the targets, and crashed or lost its lease
+   * instead of stopping cleanly.
+   */
+  public boolean wasInterrupted(String name) throws IOException {
+    return server().filter(last -> last.name().equals(name)).isPresent();
+  }
+
+  /** Notifies the other nodes that this node serves the targets. */
+  public void announceServing(String name) throws IOException {
+    head().write("%d %s\n".formatted(node.standing().incarnation(), name));
+  }
+
+  /** Notifies the other nodes that this node no longer serves the targets. */
+  public void announceStopped() throws IOException {
+    head().remove();
+  }
+
+  private OwnRecord head() {
+    return new OwnRecord(heads, HEAD, "the record of the node that serves the targets");
+  }
+
+  /**
+   * A node that has announced that it serves the targets. The node may have died since the
+   * announcement.
+   */
+  record Server(String name, long incarnation) {}
+
+  /** Returns the last node that announced that it serves the targets. */
+  Optional<Server> server() throws IOException {
+    return Await.answer(heads.read(HEAD), "reading which node serves the targets")
+        .map(record -> record.text().strip().split(" ", 2))
+        .filter(parts -> parts.length == 2 && parts[0].matches("[0-9]{1,18}"))
+        .map(parts -> new Server(parts[1], Long.parseLong(parts[0])));
+  }
+
+  /** Returns whether the given incarnation can no longer serve targets. */
+  boolean isGone(long incarnation) {
+    return node.standing().isGone(incarnation);
+  }
+
+  // The heads of the targets with a mode
+
+  /** Returns the entries that the heads last published. */
+  HeadsSnapshot heads() throws IOException {
+    var all = new ArrayList<HeadsSnapshot.Head>();
+    for (String name : Await.answer(heads.names(), "listing the heads")) {
+      Optional<SharedRecord> record =
+          name.equals(HEAD)
+              ? Optional.empty()
+              : Await.answer(heads.read(name), "reading the entry of head %s".formatted(name));
+      if (record.isPresent()) {
+        HeadRegistration entry = HeadRegistration.decode(record.get().text());
+        all.add(new HeadsSnapshot.Head(entry, !isGone(entry.incarnation())));
+      }
+    }
+    return HeadsSnapshot.of(all);
+  }
+
+  /** Publishes this head's entry to the other heads. */
+  void publish(HeadRegistration entry) throws IOException {
+    own.computeIfAbsent(
+            entry.group(),
+            group -> new OwnRecord(heads, Integer.toString(group), "the entry of this head"))
+        .write(entry.encode());
+  }
+
+  /**
+   * Removes the entry of a head that is down, unless the head has returned. No other node may
+   * remove the entry concurrently.
+   */
+  void forget(HeadRegistration gone) throws IOException {
+    var record =
+        new OwnRecord(
+            heads, Integer.toString(gone.group()), "the entry of head %s".formatted(gone.node()));
+    Optional<String> text = record.read();
+    if (text.isPresent()) {
+      if (HeadRegistration.decode(text.get()).incarnation() != gone.incarnation()) {
+        throw new IOException(gone.node() + " is back");
+      }
+      record.remove(); // The removal succeeds only for the version that was read.
+    }
+  }
+
+  @Override
+  public void close() {
+    // The records remain for the next head.
+  }
+
+  /**
+   * A cluster record that no other node writes, because this node holds a lock.
+   *
+   * <p>Threading: one thread at a time.
+   */
+  private static final class OwnRecord {
+    private final SharedRecords kind;
+    private final String name;
+    private final String what;
+
+    /** The version of the stored record, or empty if there is no record. */
+    private OptionalInt version = OptionalInt.empty();
+
+    /** Whether {@link #version} is known to be current. */
+    private boolean known;
+
+    /**
+     * Creates a handle for the record.
+     *
+     * @param what the description for messages, such as "target a"
+     */
+    OwnRecord(SharedRecords kind, String name, String what) {
+      this.kind = kind;
+      this.name = name;
+      this.what = what;
+    }
+
+    Optional<String> read() throws IOException {
+      Optional<SharedRecord> found = Await.answer(kind.read(name), "reading " + what);
+      version = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
+      known = true;
+      return found.map(SharedRecord::text);
+    }
+
+    /**
+     * Writes the record durably. If this method fails, the record may nevertheless have been
+     * written.
+     */
+    void write(String text) throws IOException {
+      prepareChange();
+      try {
+        version =
+            OptionalInt.of(done(Await.answer(kind.put(name, text, version), "writing " + what)));
+        known = true;
+      } catch (IllegalArgumentException e) {
+        known = true;
+        throw new IOException("%s cannot be stored: %s".formatted(what, e.getMessage()), e);
+      }
+    }
+
+    void remove() throws IOException {
+      prepareChange();
+      if (version.isPresent()) {
+        int _ = done(Await.answer(kind.remove(name, version.getAsInt()), "removing " + what));
+      }
+      version = OptionalInt.empty();
+      known = true;
+    }
+
+    /**
+     * Reads the record's version if it is unknown, and then marks the version as unknown until a
+     * change has succeeded.
+     */
+    private void prepareChange() throws IOException {
+      if (!known) {
+        var _ = read();
+      }
+      known = false;
+    }
+
+    private int done(RecordUpdateResult outcome) throws IOException {
+      return switch (outcome) {
+        case RecordUpdateResult.Done(int now) -> now;
+        case RecordUpdateResult.Outdated _ ->
+            throw new IOException(what + " was changed by another node meanwhile; try again");
+        case RecordUpdateResult.Over _ ->
+            throw new IOException(
+                what + " was not changed: this node is no longer a member of its cluster");
+      };
+    }
+  }
+}

@@ -1,0 +1,103 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.block.BlockDevice;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * The interface through which LUNs access the arrays of a node.
+ *
+ * <p>Threading: any thread.
+ */
+public interface LunArrayProvider {
+
+  /**
+   * The properties of a running array.
+   *
+   * @param blockBytes the smallest unit that can be read or written
+   * @param physicalBlockBytes the unit that the disks write in one operation
+   * @param givesBack whether the disks support discard and read discarded ranges as zeroes
+   * @param readOnly whether the array was assembled read-only
+   * @param coherent whether the array serializes overlapping requests from different nodes
+   */
+  record ArrayProperties(
+      UUID uuid,
+      int blockBytes,
+      int physicalBlockBytes,
+      boolean givesBack,
+      boolean readOnly,
+      boolean coherent) {}
+
+  /**
+   * Looks up an array by its name on this node.
+   *
+   * @throws IOException if the array is not running
+   */
+  ArrayProperties find(String array) throws IOException;
+
+  /**
+   * Returns a device that represents an array for as long as the array is a LUN. The array need not
+   * be running yet, and may stop and start again. While the array is unavailable, the size of the
+   * device is 0 and requests fail.
+   *
+   * <p>Closing the device detaches the array from the LUN without affecting the array. When {@code
+   * close} returns, no initiator request is in flight, and none will start.
+   *
+   * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the
+   *     LUN is shared with NBD clients
+   * @param ordered whether the array counts as available only if it is coherent
+   * @param admission called each time the array has started, before the LUN uses it; empty if the
+   *     array is only inspected
+   */
+  BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
+
+  /**
+   * A check that decides from the LUN label on the disks whether a LUN may use an array. The check
+   * may block on disk I/O.
+   */
+  @FunctionalInterface
+  interface Admission {
+    boolean admits(LunLabelStore.LabelStorage place) throws IOException;
+  }
+
+  /** Returns the LUN labels of the arrays. */
+  LunLabelStore cards();
+
+  /**
+   * Makes the array read-only for the NBD clients of this node, even after the array is assembled
+   * again.
+   *
+   * @throws IOException if a client with write access is connected, in which case nothing changes
+   */
+  void claim(UUID array) throws IOException;
+
+  /**
+   * Makes a claimed array read-only for the NBD clients of all nodes.
+   *
+   * @throws IOException if a client with write access is connected to another node
+   */
+  void claimEverywhere(UUID array) throws IOException;
+
+  /**
+   * Makes an array that is a LUN on another node read-only for new NBD clients of this node. Unlike
+   * {@link #claim}, this method succeeds even if clients are connected.
+   *
+   * @return the NBD clients that were already connected and may continue to write
+   */
+  List<String> claimElsewhere(UUID array);
+
+  /**
+   * Reserves or releases the redo area for atomic writes at the end of a running array. Does
+   * nothing if the array is already in the requested state. The area stays reserved while other
+   * nodes use the array.
+   *
+   * @param force whether existing data in the area may be lost
+   * @throws IOException if the area contains data
+   */
+  void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException;
+
+  /** Reverses {@link #claim} for clients that connect from now on. */
+  void release(UUID array);
+}

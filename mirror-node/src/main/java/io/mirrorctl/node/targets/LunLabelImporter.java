@@ -1,0 +1,197 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.TargetOperations.refused;
+
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+
+/**
+ * The logic that decides what a new LUN inherits from the label on its disks: the WWID, block
+ * sizes, number and reservations. A label cannot show whether the disks were moved or copied. If
+ * the label was written on another node, the operator must therefore give {@code --moved} or {@code
+ * --copy}.
+ */
+final class LunLabelImporter {
+  private static final LunLabelStore.StoredLabel NO_LABEL =
+      new LunLabelStore.StoredLabel(0, Optional.empty());
+
+  private final LogicalUnitFactory source;
+  private final TargetChange.Map wanted;
+  private final UUID array;
+  private final String owner;
+  private final Optional<LunLabel> label;
+
+  /**
+   * Whether this node already knows the label from an earlier mapping, which it has since unmapped.
+   */
+  private final boolean seen;
+
+  LunLabelImporter(LogicalUnitFactory source, TargetChange.Map wanted, UUID array)
+      throws IOException {
+    this.source = source;
+    this.wanted = wanted;
+    this.array = array;
+    this.owner = source.arrays().cards().owner();
+    LunLabelStore.StoredLabel found = read();
+    this.label = found.card();
+    this.seen =
+        found.number() <= lastLabelNumber()
+            && lastMapping().filter(last -> last.owner().equals(owner)).isPresent()
+            && !isInterruptedMap();
+  }
+
+  /**
+   * Returns whether a crash interrupted an earlier {@code target map}. Such a crash leaves the LUN
+   * record behind, whereas an unmap removes the record.
+   */
+  private boolean isInterruptedMap() throws IOException {
+    return label.filter(card -> !card.isUnmapped()).isPresent()
+        && source.store().lun(array).load().isPresent();
+  }
+
+  /**
+   * Returns the initial record of the new LUN.
+   *
+   * @throws CommandException if the operator has to make a decision first
+   */
+  LunRecord firstRecord() throws CommandException {
+    if (wanted.copy()) {
+      return LunRecord.first(NaaIdentifier.of(source.env().randomUuid()));
+    }
+    boolean mapped = label.filter(card -> !card.isUnmapped()).isPresent();
+    if (wanted.moved() && (lastMapping().isEmpty() || (seen && !mapped))) {
+      throw refused(
+          "the disks of %s have no LUN label from another node; omit --moved"
+              .formatted(wanted.array()));
+    }
+    LunRecord fresh =
+        LunRecord.first(
+            label.map(card -> card.record().identity()).orElseGet(() -> NaaIdentifier.of(array)));
+    if (lastMapping().isEmpty() || (seen && !wanted.moved())) {
+      return fresh;
+    }
+    LunLabel last = lastMapping().get();
+    boolean recordsReservations = mapped && !last.isOfCluster();
+    if (!wanted.moved() && !isOurs(last)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "the disks of %s say that it %s %s, and hosts treat two LUNs with the same WWID as one disk; add --moved if the disks have moved here, which keeps its number and WWID%s, or --copy if they are a copy, which gets a new WWID"
+              .formatted(
+                  wanted.array(),
+                  mapped ? "is" : "was",
+                  last,
+                  recordsReservations ? " and its reservations" : ", with nothing reserved"));
+    }
+    if (!recordsReservations) {
+      return fresh;
+    }
+    if ((last.stale() || seen)
+        && (wanted.moved() || !last.record().reservations().keys().isEmpty())) {
+      requireConsentToDropReservations();
+      return fresh;
+    }
+    return last.record().with(HeadRoles.NONE).started();
+  }
+
+  /**
+   * Returns whether this node or its cluster wrote the label. Node names are not unique, so the
+   * label of a standalone node counts only if its target name also matches.
+   */
+  private boolean isOurs(LunLabel last) {
+    return last.owner().equals(owner)
+        && (last.isOfCluster() || last.target().equals(wanted.target()));
+  }
+
+  private void requireConsentToDropReservations() throws CommandException {
+    if (!wanted.moved() || !wanted.force()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "the reservations in the LUN label of %s may be outdated, because the array was used or unmapped without an update of the label, for example by an earlier release; a fenced host could write again. Stop the hosts that rely on reservations, then map it with --moved --force, which keeps its number and WWID and clears all reservations%s"
+              .formatted(
+                  wanted.array(),
+                  wanted.atomic()
+                      ? ". Together with --atomic, --force also overwrites any data at the end of the array"
+                      : ""));
+    }
+  }
+
+  /**
+   * Returns the LUN number that the label records for the same target, if the new LUN must keep
+   * that number.
+   */
+  OptionalInt number() {
+    Optional<LunLabel> binding =
+        wanted.moved()
+            ? lastMapping()
+            : label.filter(card -> !seen && !wanted.copy() && !card.isUnmapped());
+    return binding.stream()
+        .filter(card -> card.target().equals(wanted.target()))
+        .mapToInt(LunLabel::lun)
+        .findFirst();
+  }
+
+  /**
+   * Returns the block sizes that the label records. A copied array keeps these sizes too, because
+   * its data depends on them.
+   */
+  Optional<LunLabel.Blocks> blocks() {
+    return label.flatMap(LunLabel::blocks);
+  }
+
+  /** Returns a warning if the LUN's block size differs, or may differ, from its previous one. */
+  Optional<String> blockSizeWarning(int bytes) {
+    if (label.isPresent() && blocks().isEmpty() && wanted.blockSize().isEmpty()) {
+      return Optional.of(
+          "its label does not record a block size, so it has %d-byte blocks; if it had another size before, unmap it and map it with --block-size"
+              .formatted(bytes));
+    }
+    return blocks()
+        .filter(before -> before.logical() != bytes)
+        .map(before ->
+            "its block size has changed from %d to %d bytes, so hosts may not recognize existing partitions and file systems"
+                .formatted(before.logical(), bytes));
+  }
+
+  /** Restores the label after a failed map, so that another attempt reaches the same decision. */
+  void restore() throws IOException {
+    Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);
+    if (place.isPresent() && seen) {
+      LunLabelUpdater.replace(place.get(), source.store(), array, label);
+    } else if (place.isPresent()) {
+      var _ = place.get().write(label);
+    }
+  }
+
+  private Optional<LunLabel> lastMapping() {
+    return label.flatMap(LunLabel::lastMapping);
+  }
+
+  private LunLabelStore.StoredLabel read() throws CommandException {
+    Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);
+    try {
+      return place.isPresent() ? place.get().read() : NO_LABEL;
+    } catch (IOException e) {
+      if (wanted.copy()) {
+        return NO_LABEL;
+      }
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "cannot read the LUN label of %s: %s; if no host relies on a reservation, add --copy, which assigns a new WWID, and give its previous --block-size"
+              .formatted(wanted.array(), e.getMessage()));
+    }
+  }
+
+  private long lastLabelNumber() {
+    try {
+      return source.store().lastCard(array);
+    } catch (IOException e) {
+      return 0; // Without a usable number, the label is treated as unknown to this node.
+    }
+  }
+}

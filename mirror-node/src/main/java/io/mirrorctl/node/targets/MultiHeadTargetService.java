@@ -1,0 +1,495 @@
+package io.mirrorctl.node.targets;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.ClusterLunGateManager;
+import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.link.LinkPeer;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.targets.HeadComponents.Component;
+import io.mirrorctl.scsi.PortGroups;
+import io.mirrorctl.scsi.ScsiTarget;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BiFunction;
+import java.util.function.BooleanSupplier;
+
+/**
+ * The service on one head for the multi-head targets, which several heads of a cluster serve
+ * together; see docs/protocols/heads.md. An instance serves one incarnation of the node.
+ *
+ * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of
+ * {@link NodeTargetManager}.
+ */
+public final class MultiHeadTargetService implements Closeable {
+  private static final System.Logger LOG = System.getLogger(MultiHeadTargetService.class.getName());
+
+  private static final String RECORDS = "records";
+  private static final String LUNS = "luns";
+  private static final String INTERLINK = "interlink";
+  private static final String PORTALS = "portals";
+  private static final String MASTERSHIP = "mastership";
+
+  private static final Duration TAKEOVER_TIMEOUT = Duration.ofSeconds(10);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
+
+  private final String node;
+  private final ReentrantLock changes;
+  private final int group;
+  private final ClusterLunGateManager gates;
+  private final ClusterTargetStore store;
+
+  private final TargetChangeLock turn;
+  private final TargetChangeLock.ChangeFollower follow;
+  private final NodeTargetManager.PortalControl door;
+  private final HeadRoster roster;
+  private final ServedTargets served;
+  private final MasterElection masters;
+  private final HeadOperations operations;
+  private final HeadInterlink link;
+
+  /**
+   * The components of this head, which stop in reverse order. On a stop, other heads first become
+   * the masters of this head's LUNs. The portals then close, and finally the other heads learn that
+   * this head no longer has any arrays.
+   */
+  private final HeadComponents components;
+
+  private final Env env;
+
+  /** The lock that a thread holds while it publishes this head's entry. */
+  private final ReentrantLock publishLock = new ReentrantLock();
+
+  private volatile List<String> portals = List.of();
+  private volatile boolean open;
+  private boolean begun;
+
+  /**
+   * Creates the service for the multi-head targets on this head.
+   *
+   * @param changes the lock that serializes changes to the targets that this node serves
+   * @param group the tag of this node's portal group
+   * @param follow makes this node apply the changes of other heads
+   * @param interlink the interlink settings of this node
+   */
+  MultiHeadTargetService(
+      String node,
+      ReentrantLock changes,
+      int group,
+      ClusterLunGateManager gates,
+      ClusterTargetStore store,
+      TargetChangeLock.ChangeFollower follow,
+      LunArrayProvider arrays,
+      NodeTargetManager.PortalControl door,
+      HeadInterlink.Setup interlink,
+      Env env) {
+    this.node = node;
+    this.env = env;
+    this.changes = changes;
+    this.group = group;
+    this.gates = gates;
+    this.store = store;
+    this.follow = follow;
+    this.turn = new TargetChangeLock(gates.lockspace(), follow, env);
+    this.door = door;
+    this.roster = new HeadRoster(group, store);
+    var proxy = new CommandProxy(this::scsiTarget, env);
+    BiFunction<UUID, TargetMode, PortGroups> groups =
+        (array, mode) -> new HeadPortGroups(array, mode, group, roster::heads, proxy);
+    var source =
+        new LogicalUnitFactory(arrays, store, Optional.of(gates), Optional.of(groups), env);
+    this.served = new ServedTargets(source, gates::hasLease);
+    this.link =
+        new HeadInterlink(
+            interlink, node, group, gates.incarnation(), roster::heads, served, proxy, env);
+    this.masters = new MasterElection(group, roster::living, env);
+    this.operations = new HeadOperations(node, served, masters, roster, env);
+    this.components =
+        new HeadComponents(
+            new Component(RECORDS, turn::begin, turn, () -> gates.hasLease() ? "ok" : "held"),
+            new Component(
+                LUNS, follow::follow, served::clear, () -> isReady() ? "ready" : "waiting"),
+            new Component(INTERLINK, link::startIfNeeded, link, this::linkState),
+            new Component(
+                PORTALS, this::openPortals, this::closePortals, () -> open ? "open" : "closed"),
+            new Component(
+                MASTERSHIP,
+                this::refresh,
+                this::handOver,
+                () -> isMasterOfAny() ? "master" : "slave"));
+  }
+
+  private Optional<ScsiTarget> scsiTarget(String name) {
+    return served.find(name).map(ServedTarget::scsi);
+  }
+
+  private String linkState() {
+    return link.status().map(now -> now.up() ? "up" : "down").orElse("none");
+  }
+
+  private boolean isMasterOfAny() {
+    return served.units().values().stream()
+        .anyMatch(unit ->
+            heads()
+                .master(unit.state().record().roles(), unit.array())
+                .filter(head -> head.entry().group() == group)
+                .isPresent());
+  }
+
+  ServedTargets served() {
+    return served;
+  }
+
+  HeadsSnapshot heads() {
+    return roster.heads();
+  }
+
+  // Changes
+
+  /**
+   * Changes the targets under the cluster-wide change lock, after applying all earlier changes of
+   * other heads.
+   *
+   * @param concernsAll whether all heads must know about the change before this method returns
+   */
+  String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
+    return turn.change(() -> {
+      follow.follow();
+      boolean concerns = concernsAll.getAsBoolean();
+      String done = change.run();
+      if (concerns) {
+        turn.awaitAll();
+        forgetFormerLuns();
+      }
+      return done;
+    });
+  }
+
+  boolean hasInterlink() {
+    return link.isWanted();
+  }
+
+  /**
+   * Makes this head the master of a new LUN, so that the other heads find a master when they learn
+   * of the LUN.
+   */
+  void becomeMaster(UUID array) throws IOException {
+    awaitReady(served.units().get(array));
+    refresh();
+    masters.awaitElection(array);
+  }
+
+  /**
+   * Waits until a LUN is ready. A dead node's work on the LUN's array may have to be taken over
+   * first, which does not take long.
+   */
+  private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
+    long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
+    try {
+      while (!lun.isReady() && env.ticker().read() - until < 0) {
+        env.sleep(POLL_INTERVAL);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  /**
+   * Returns the initiators that are connected to a target at other heads, with the names of those
+   * heads.
+   */
+  List<String> initiatorsElsewhere(String target) {
+    return heads().sessions(target).stream()
+        .filter(session ->
+            !session
+                .head()
+                .equals(
+                    node)) // The sessions of this node are excluded, because its own targets have
+                           // more current data on them.
+        .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
+        .distinct()
+        .toList();
+  }
+
+  /** Returns the initiators at other heads that can reach a LUN's array only through this head. */
+  List<String> dependents(TargetRecord target, UUID array) {
+    boolean isAlone =
+        heads().all().values().stream()
+            .noneMatch(head -> head.entry().group() != group && head.has(array));
+    return isAlone && target.mode().equals(Optional.of(TargetMode.PROXY))
+        ? initiatorsElsewhere(target.name())
+        : List.of();
+  }
+
+  /**
+   * Removes the stored state of arrays that are no longer LUNs. Called once all heads know about a
+   * change to the targets.
+   */
+  private void forgetFormerLuns() throws IOException {
+    Set<UUID> luns =
+        store.read().stream()
+            .flatMap(target -> target.luns().stream())
+            .map(TargetRecord.Lun::arrayUuid)
+            .collect(toImmutableSet());
+    for (UUID array : store.luns()) {
+      if (!luns.contains(array)) {
+        store.removeLun(array);
+      }
+    }
+  }
+
+  /** Starts serving the targets in the given records, jointly with the given heads. */
+  void follow(List<TargetRecord> records, HeadsSnapshot heads) throws IOException {
+    roster.updateOthers(heads);
+    served.follow(records);
+    settle();
+    if (begun) {
+      // Publish this head's sessions now, because the head that changed the targets may need to
+      // know which initiators are connected here.
+      refresh();
+    }
+  }
+
+  /**
+   * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
+   * head. A LUN whose record is lost also counts as ready, because only an operator can fix it.
+   */
+  public boolean isReady() {
+    return served.units().values().stream()
+        .allMatch(unit -> unit.isReady() || unit.state().isLost() || isElsewhere(unit));
+  }
+
+  /**
+   * Returns whether this head is in reserve, meaning that the interlink connects two other heads.
+   */
+  public boolean isInReserve() {
+    return heads().isInReserve(group);
+  }
+
+  private boolean isElsewhere(LogicalUnitFactory.Unit unit) {
+    return unit.groups().proxy() != null
+        && unit.state().isServed()
+        && heads().haveAny(unit.array());
+  }
+
+  /** Sets up the LUNs whose arrays are in use on this node, but does not accept initiators yet. */
+  void prepare() throws IOException {
+    components.startThrough(LUNS);
+  }
+
+  /** Starts serving all targets. */
+  public void begin() throws IOException {
+    components.startThrough(MASTERSHIP);
+  }
+
+  /**
+   * Allows the portals to open. From now on, this head accepts initiators whenever it has a target
+   * to serve.
+   */
+  private void openPortals() throws IOException {
+    changes.lock();
+    try {
+      begun = true;
+      settle();
+    } finally {
+      changes.unlock();
+    }
+  }
+
+  /** Opens or closes the portals as needed. */
+  void settle() throws IOException {
+    boolean wanted = begun && !served.all().isEmpty();
+    if (wanted && !open) {
+      door.open(this::advertise);
+      open = true;
+    } else if (!wanted && open) {
+      open = false;
+      portals = List.of();
+      served.shut(door);
+    }
+  }
+
+  /**
+   * Advertises the targets, so that connecting initiators find them and their disks through this
+   * head.
+   */
+  private void advertise(List<Endpoint> addresses) {
+    portals = addresses.stream().map(TargetLoginHandler::advertisedAddress).toList();
+    roster.updateSelf(entry());
+    served.showAt(new ServedTargets.PortalSet(group, this::allPortals));
+  }
+
+  private List<PortalAddress> allPortals() {
+    var all = new ArrayList<PortalAddress>();
+    portals.forEach(address -> all.add(new PortalAddress(address, group)));
+    for (HeadsSnapshot.Head head : heads().all().values()) {
+      if (head.entry().group() != group) {
+        head.entry()
+            .addresses()
+            .forEach(address -> all.add(new PortalAddress(address, head.entry().group())));
+      }
+    }
+    return all;
+  }
+
+  // Heads
+
+  /**
+   * Reads the entries that all heads have published so far, unless this head has lost its lease.
+   */
+  void catchUp() throws IOException {
+    if (gates.hasLease()) {
+      var _ = Await.answer(gates.lockspace().catchUp(), "determining which nodes serve targets");
+      roster.updateOthers(store.heads());
+    }
+  }
+
+  /**
+   * Publishes this head's entry and ensures that each LUN has a master. Must be called
+   * periodically.
+   */
+  public void refresh() throws IOException {
+    publishLock.lock();
+    try {
+      link.startIfNeeded();
+      roster.publish(entry());
+      masters.checkMasters(served.units());
+    } finally {
+      publishLock.unlock();
+    }
+  }
+
+  /**
+   * Publishes this head's list of arrays after an array has been assembled or stopped. The other
+   * heads can see the new list when this method returns.
+   */
+  void arraysChanged() {
+    if (open) {
+      try {
+        refresh();
+      } catch (IOException e) {
+        LOG.log(
+            Level.DEBUG,
+            "the list of arrays of node {0} will be published later: {1}",
+            node,
+            e.getMessage());
+      }
+    }
+  }
+
+  private HeadRegistration entry() {
+    List<String> arrays =
+        served.units().values().stream()
+            .filter(LogicalUnitFactory.Unit::isReady)
+            .map(unit -> unit.array().toString())
+            .sorted()
+            .toList();
+    Map<String, List<TargetStatus.Session>> sessions = new HashMap<>();
+    served.all().forEach(target -> sessions.put(target.record().name(), target.sessions(node)));
+    return entry(arrays, sessions);
+  }
+
+  private HeadRegistration entry(
+      List<String> arrays, Map<String, List<TargetStatus.Session>> sessions) {
+    return new HeadRegistration(
+        group, node, gates.incarnation(), portals, link.address(), arrays, sessions);
+  }
+
+  HeadsStatus status(Map<Long, String> dying) {
+    return new HeadsStatusBuilder(node, heads(), served, dying)
+        .status(components.status(), link.status(), link.other().map(LinkPeer::name));
+  }
+
+  /**
+   * Returns the operator commands for the heads, after catching up with the latest changes of other
+   * nodes.
+   */
+  HeadOperations operations() throws IOException {
+    catchUp();
+    return operations;
+  }
+
+  /** Forgets a head; see {@link TargetOperations#forget}. */
+  String forget(String head) throws IOException {
+    return turn.change(() -> {
+      HeadRegistration gone = operations().find(head).entry();
+      if (gates.isMember(gone.group())) {
+        throw TargetOperations.refused(
+            "cannot forget %s because it is in the cluster; stop it first".formatted(gone.node()));
+      }
+      operations.clearPreference(gone);
+      store.forget(gone);
+      follow.follow();
+      return "%s is forgotten as a node that serves targets".formatted(gone.node());
+    });
+  }
+
+  /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
+  void handOver() {
+    if (gates.hasLease()) {
+      operations.handOver();
+    }
+  }
+
+  /**
+   * Makes other heads the masters of this head's LUNs, while this head continues to serve
+   * initiators. This handover is the first step in stopping a head.
+   */
+  void endMastership() throws IOException {
+    components.stopThrough(MASTERSHIP);
+  }
+
+  private void closePortals() throws IOException {
+    begun = false;
+    settle();
+    publishIdle();
+  }
+
+  /**
+   * Notifies the other heads that this head cannot become the master and that it has no sessions.
+   */
+  private void publishIdle() {
+    publishLock.lock();
+    try {
+      if (gates
+          .hasLease()) { // Without a lease, the other heads already treat this head as offline.
+        store.publish(entry(List.of(), Map.of()));
+      }
+    } catch (IOException e) {
+      LOG.log(
+          Level.INFO,
+          "other nodes may treat node {0} as an iSCSI head until it leaves the cluster: {1}",
+          node,
+          e.getMessage());
+    } finally {
+      publishLock.unlock();
+    }
+  }
+
+  /** Stops applying the target changes that other heads make. */
+  void endFollowing() {
+    turn.end();
+  }
+
+  /** Stops serving and disconnects the remaining initiators. */
+  @Override
+  public void close() throws IOException {
+    endFollowing();
+    components.stopThrough(RECORDS);
+  }
+}

@@ -1,0 +1,160 @@
+package io.mirrorctl.node.targets;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static com.google.common.collect.ImmutableList.toImmutableList;
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.base.Splitter;
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.format.MdUuid;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+import java.util.stream.IntStream;
+
+/**
+ * The LUN numbers that a target used for arrays that have since been unmapped. A host that was
+ * connected during the unmapping may still have the old disk open. If the number were reused, that
+ * host would write to the wrong array.
+ *
+ * @param former the released numbers, oldest first; each number appears once
+ */
+record ReleasedLunNumbers(ImmutableList<Former> former) {
+  static final ReleasedLunNumbers NONE = new ReleasedLunNumbers(ImmutableList.of());
+
+  /** The maximum length of the encoded text, which must fit into a cluster record. */
+  private static final int MAX_ENCODED_LENGTH = 64 << 10;
+
+  private static final ImmutableSet<String> ANY = ImmutableSet.of(TargetChange.ANY);
+
+  /**
+   * A LUN number that was released.
+   *
+   * @param array the array that had the number
+   * @param initiators the initiators that were connected at the time; {@link TargetChange#ANY}
+   *     represents all initiators
+   */
+  record Former(int number, UUID array, ImmutableSet<String> initiators) {
+    private ImmutableSet<String> stillAmong(Collection<String> connected) {
+      return connected.stream()
+          .filter(one -> initiators.contains(one) || initiators.contains(TargetChange.ANY))
+          .collect(toImmutableSet());
+    }
+  }
+
+  /**
+   * Chooses a LUN number for an array. The first choice is the array's previous number, and the
+   * second is a number that was never used. The last choice is the oldest released number that no
+   * connected initiator can still have open. Returns empty if no number qualifies.
+   *
+   * @param taken the numbers of the current LUNs
+   * @param connected the connected initiators
+   */
+  OptionalInt choose(UUID array, Set<Integer> taken, Collection<String> connected) {
+    OptionalInt own = of(array);
+    if (own.isPresent() && !taken.contains(own.getAsInt())) {
+      return own;
+    }
+    Set<Integer> had = former.stream().map(Former::number).collect(toImmutableSet());
+    OptionalInt fresh =
+        IntStream.rangeClosed(0, TargetRecord.HIGHEST_LUN)
+            .filter(number -> !taken.contains(number) && !had.contains(number))
+            .findFirst();
+    return fresh.isPresent()
+        ? fresh
+        : former.stream()
+            .filter(one -> !taken.contains(one.number()))
+            .filter(one -> one.stillAmong(connected).isEmpty())
+            .mapToInt(Former::number)
+            .findFirst();
+  }
+
+  /** Returns the number that the array had most recently. */
+  OptionalInt of(UUID array) {
+    return former.reversed().stream()
+        .filter(one -> one.array().equals(array))
+        .mapToInt(Former::number)
+        .findFirst();
+  }
+
+  /** Returns whether the number belonged to an array that was unmapped. */
+  boolean has(int number) {
+    return former.stream().anyMatch(one -> one.number() == number);
+  }
+
+  /** Returns the connected initiators that may still have another array open under this number. */
+  ImmutableSet<String> users(int number, UUID array, Collection<String> connected) {
+    return former.stream()
+        .filter(one -> one.number() == number && !one.array().equals(array))
+        .flatMap(one -> one.stillAmong(connected).stream())
+        .collect(toImmutableSet());
+  }
+
+  /**
+   * Returns a copy that records that an array released its number while the given initiators were
+   * connected.
+   */
+  ReleasedLunNumbers withReleased(int number, UUID array, Collection<String> connected) {
+    var next =
+        new ReleasedLunNumbers(
+            ImmutableList.<Former>builder()
+                .addAll(withReused(number).former())
+                .add(new Former(number, array, ImmutableSet.copyOf(connected)))
+                .build());
+    return next.encode().length() <= MAX_ENCODED_LENGTH ? next : next.compacted();
+  }
+
+  private ReleasedLunNumbers compacted() {
+    return new ReleasedLunNumbers(
+        former.stream()
+            .map(one ->
+                one.initiators().size() > 1 ? new Former(one.number(), one.array(), ANY) : one)
+            .collect(toImmutableList()));
+  }
+
+  /** Returns a copy without the number, which is in use by a LUN again. */
+  ReleasedLunNumbers withReused(int number) {
+    return new ReleasedLunNumbers(
+        former.stream().filter(one -> one.number() != number).collect(toImmutableList()));
+  }
+
+  /** Encodes one line for each number. See docs/reference/formats.md. */
+  String encode() {
+    return former.stream()
+        .map(one -> {
+          List<String> words = new ArrayList<>();
+          words.add(Integer.toString(one.number()));
+          words.add(MdUuid.format(one.array()));
+          words.addAll(one.initiators());
+          return String.join(" ", words) + "\n";
+        })
+        .collect(joining());
+  }
+
+  /**
+   * Parses the text that {@link #encode} returns.
+   *
+   * @throws IllegalArgumentException if the text is invalid; the message describes the problem
+   */
+  static ReleasedLunNumbers decode(String text) {
+    ImmutableList.Builder<Former> all = ImmutableList.builder();
+    for (String line : text.lines().toList()) {
+      List<String> words = Splitter.on(' ').omitEmptyStrings().splitToList(line);
+      checkArgument(
+          words.size() >= 2 && words.getFirst().matches("\\d{1,3}"),
+          "\"%s\" is not a LUN number followed by the UUID of its array",
+          line);
+      all.add(
+          new Former(
+              Integer.parseInt(words.getFirst()),
+              MdUuid.parse(words.get(1)),
+              ImmutableSet.copyOf(words.subList(2, words.size()))));
+    }
+    return new ReleasedLunNumbers(all.build());
+  }
+}

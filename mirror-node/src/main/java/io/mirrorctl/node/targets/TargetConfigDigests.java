@@ -1,0 +1,61 @@
+package io.mirrorctl.node.targets;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.hash.Hashing;
+import java.io.IOException;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * The digests of the target configuration with which each head of a cluster last started. A head's
+ * record has one line for each target, with the target's name and a digest of its configuration
+ * entry (docs/reference/formats.md).
+ */
+final class TargetConfigDigests {
+  private static final String HEADER = "mirrorctl-configured 1\n";
+
+  private TargetConfigDigests() {}
+
+  /**
+   * Returns the targets whose configuration entry is unchanged on this node but differs from the
+   * entry on another node.
+   */
+  static Set<String> disputed(ClusterTargetStore shared, String node, List<WantedTarget> entries)
+      throws IOException {
+    Map<String, String> records = shared.configDigests();
+    List<String> own = records.getOrDefault(digest(node), HEADER).lines().toList();
+    List<String> all = records.values().stream().flatMap(String::lines).toList();
+    Set<String> disputed = new HashSet<>();
+    for (WantedTarget entry : entries) {
+      String line = line(entry);
+      if (own.contains(line)
+          && all.stream()
+              .anyMatch(other -> other.startsWith(entry.name() + " ") && !other.equals(line))) {
+        disputed.add(entry.name());
+      }
+    }
+    return disputed;
+  }
+
+  /** Replaces the record of a node. */
+  static void record(ClusterTargetStore shared, String node, List<WantedTarget> entries)
+      throws IOException {
+    var text = new StringBuilder(HEADER);
+    entries.forEach(entry -> text.append(line(entry)).append('\n'));
+    shared.putConfigDigests(digest(node), text.toString());
+  }
+
+  private static String line(WantedTarget entry) {
+    return entry.name()
+        + " "
+        + digest(JsonMapper.shared().writeValueAsString(TargetConfigSerializer.of(entry)));
+  }
+
+  private static String digest(String text) {
+    return Hashing.sha256().hashString(text, UTF_8).toString().substring(0, 16);
+  }
+}

@@ -1,0 +1,231 @@
+package io.mirrorctl.node.targets;
+
+import com.google.common.cache.Cache;
+import com.google.common.cache.CacheBuilder;
+import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.IscsiName;
+import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
+
+/**
+ * Presents a node's targets to initiators during discovery and login, and reports refused logins
+ * and lost sessions.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+final class TargetLoginHandler implements TargetDirectory {
+  private static final String NO_LEASE =
+      "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
+
+  private final TargetRegistry known;
+
+  /**
+   * Refused logins and lost sessions are rate-limited separately, so that a flood of one kind does
+   * not hide the other.
+   */
+  private final RateLimitedReporter refusals;
+
+  private final RateLimitedReporter losses;
+
+  TargetLoginHandler(TargetRegistry known, NodeTargetManager.LoginReport report, Env env) {
+    this.known = known;
+    this.refusals = new RateLimitedReporter(report::refused, "logins were refused", env);
+    this.losses = new RateLimitedReporter(report::lost, "sessions were lost", env);
+  }
+
+  /**
+   * Returns the address in the form that is advertised to initiators. A wildcard address is
+   * advertised without a host, so the initiator uses the address at which it reached the portal.
+   */
+  static String advertisedAddress(Endpoint address) {
+    return address instanceof Endpoint.Tcp(String host, int port)
+            && InetAddresses.isInetAddress(host)
+            && InetAddresses.forString(host).isAnyLocalAddress()
+        ? ":" + port
+        : address.toString();
+  }
+
+  @Override
+  public List<Offer> offersFor(String initiator) {
+    String name;
+    try {
+      name = IscsiName.ofInitiator(initiator);
+    } catch (IllegalArgumentException e) {
+      return List.of();
+    }
+    var offers = new ArrayList<Offer>();
+    for (ServedTargets some : known.served().toList()) {
+      some.place()
+          .ifPresent(place ->
+              some.all()
+                  .forEach(target -> offer(target.record(), place, name).ifPresent(offers::add)));
+    }
+    return offers;
+  }
+
+  @Override
+  public Optional<String> outage() {
+    return known.hasLease() ? Optional.empty() : Optional.of(NO_LEASE);
+  }
+
+  @Override
+  public boolean isTemporarilyUnavailable(String target, String initiator) {
+    return known.servedSetOf(target).flatMap(ServedTargets::place).isEmpty()
+        && known
+            .localRecord(target)
+            .or(() -> known.inCluster(target))
+            .flatMap(record -> record.entryFor(initiator))
+            .isPresent();
+  }
+
+  private Optional<Offer> offer(
+      TargetRecord target, ServedTargets.PortalSet place, String initiator) {
+    Optional<TargetRecord.Initiator> entry = target.entryFor(initiator);
+    if (entry.isEmpty()) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(
+          new Offer(
+              target.name(), place.group(), place.portals().get(), ChapSecret.of(entry.get())));
+    } catch (IOException e) {
+      refusals.report(
+          initiator,
+          "not allowed to log in to %s: %s".formatted(target.name(), CommandFailure.of(e).text()));
+      return Optional.empty();
+    }
+  }
+
+  @Override
+  public Nexus connect(String target, InitiatorPort initiator, int group, Runnable end)
+      throws Unavailable {
+    Optional<ServedTargets> among = known.servedSetOf(target);
+    if (outage().isPresent()) {
+      throw new Unavailable(NO_LEASE);
+    }
+    return among
+        .flatMap(some -> some.find(target))
+        .orElseThrow(() -> new Unavailable(target + " was deleted a moment ago"))
+        .connect(initiator, group, end)
+        .orElseThrow(() ->
+            new Unavailable(
+                "%s was denied to %s a moment ago".formatted(target, initiator.name())));
+  }
+
+  @Override
+  public void refused(String initiator, String peer, String why) {
+    String reason = outage().orElseGet(() -> why + advice(initiator).orElse(""));
+    refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
+  }
+
+  /**
+   * Returns a hint on how to allow the initiator, if the initiator is not allowed to log in to any
+   * target.
+   */
+  private Optional<String> advice(String initiator) {
+    List<String> targets =
+        known
+            .served()
+            .flatMap(some -> some.records().stream())
+            .filter(record -> record.entryFor(initiator).isEmpty())
+            .map(TargetRecord::name)
+            .toList();
+    return targets.isEmpty() || !offersFor(initiator).isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            "; to allow it, run: mirrorctl target allow %s %s"
+                .formatted(
+                    targets.size() == 1 ? targets.getFirst() : "TARGET",
+                    ShellQuoter.of(initiator)));
+  }
+
+  @Override
+  public void lost(String target, InitiatorPort initiator, String why) {
+    losses.report(
+        initiator.name(), "lost its session at %s: %s".formatted(target, outage().orElse(why)));
+  }
+
+  /**
+   * Immediately reports the number of incidents that have been counted but not reported
+   * individually.
+   */
+  void reportSuppressed() {
+    refusals.reportRest();
+    losses.reportRest();
+  }
+
+  /**
+   * Reports one kind of incident, such as refused logins, with a rate limit. Each initiator is
+   * named at most once a minute, and only a limited number of initiators are named. Incidents of
+   * further initiators are counted, and the count is reported within a minute.
+   *
+   * <p>Threading: may be used from any thread.
+   */
+  static final class RateLimitedReporter {
+    private static final Duration REPORT_INTERVAL = Duration.ofMinutes(1);
+    private static final int MAX_NAMED_INITIATORS = 32;
+
+    private final BiConsumer<String, String> listener;
+    private final String kind;
+    private final Env env;
+    private final Cache<String, Boolean> named;
+
+    /** The number of incidents that have been counted but not yet reported. */
+    private long suppressed;
+
+    /**
+     * Creates a reporter for one kind of incident.
+     *
+     * @param listener receives the subject and the rest of a sentence, as {@link
+     *     NodeTargetManager.LoginReport} does
+     * @param kind the text that follows "8 more", such as "logins were refused"
+     */
+    RateLimitedReporter(BiConsumer<String, String> listener, String kind, Env env) {
+      this.listener = listener;
+      this.kind = kind;
+      this.env = env;
+      this.named =
+          CacheBuilder.newBuilder().ticker(env.ticker()).expireAfterWrite(REPORT_INTERVAL).build();
+    }
+
+    synchronized void report(String initiator, String message) {
+      named.cleanUp();
+      if (named.getIfPresent(initiator) != null) {
+        return;
+      }
+      if (named.size() < MAX_NAMED_INITIATORS) {
+        named.put(initiator, true);
+        listener.accept(initiator, message);
+      } else if (suppressed++ == 0) {
+        Future<?> _ =
+            env.timer()
+                .schedule(
+                    () -> env.ioWhenPossible(this::reportRest),
+                    REPORT_INTERVAL.toSeconds(),
+                    TimeUnit.SECONDS);
+      }
+    }
+
+    /** Immediately reports the number of suppressed incidents, if there are any. */
+    synchronized void reportRest() {
+      if (suppressed > 0) {
+        listener.accept(
+            suppressed + " more", kind + " in the last minute, too many to list individually");
+        suppressed = 0;
+      }
+    }
+  }
+}

@@ -1,0 +1,373 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.TargetOperations.refused;
+
+import io.mirrorctl.node.answer.CommandException;
+import java.io.IOException;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of
+ * the other nodes. A failover target has no {@code TargetMode} and is served by one head at a time.
+ * A multi-head target has a mode and is served by several heads together.
+ *
+ * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
+ */
+public final class TargetRegistry {
+  private final String node;
+  private final boolean isShared;
+  private final LunArrayProvider arrays;
+
+  /**
+   * The failover targets, which one head serves at a time; null while another node of the cluster
+   * may be serving them.
+   */
+  private volatile @Nullable ServedTargets single;
+
+  /** The multi-head targets; null while this node is not one of their heads. */
+  private volatile @Nullable MultiHeadTargetService joint;
+
+  /**
+   * Whether this node has ever been a head of the multi-head targets. Such a node becomes a head
+   * again when it rejoins the cluster.
+   */
+  private volatile boolean isHead;
+
+  /**
+   * The lease check of the incarnation that served targets most recently. The check is kept after
+   * those targets are closed, because sessions and logins can outlive them.
+   */
+  private volatile BooleanSupplier hasLease = () -> true;
+
+  /** The display name of the node that serves the failover targets, if there is one. */
+  private volatile Supplier<Optional<String>> head = Optional::empty;
+
+  /** The cluster's targets as of the last time that this node read them. */
+  private volatile List<TargetRecord> records = List.of();
+
+  private volatile Supplier<HeadsSnapshot> heads = () -> HeadsSnapshot.NONE;
+
+  /** The WWIDs that the cluster has stored for its LUNs, by array. */
+  private volatile Map<UUID, Long> identities = Map.of();
+
+  /**
+   * The use of an array as a LUN.
+   *
+   * @param initiators the initiators that are connected to the target on this node, or on a head
+   *     that depends on this node for the LUN
+   */
+  public record Use(String target, TargetRecord.Lun lun, List<String> initiators) {
+    @Override
+    public String toString() {
+      return "LUN %d of %s".formatted(lun.number(), target);
+    }
+  }
+
+  /**
+   * Creates an empty registry.
+   *
+   * @param isShared whether the node belongs to a cluster
+   */
+  TargetRegistry(String node, boolean isShared, LunArrayProvider arrays) {
+    this.node = node;
+    this.isShared = isShared;
+    this.arrays = arrays;
+  }
+
+  // Updates
+
+  void beginSingle(ServedTargets ours) {
+    hasLease = ours::mayAnswer;
+    single = ours;
+  }
+
+  void endSingle(ServedTargets ours) {
+    single = null;
+    head = Optional::empty;
+    if (ours
+        .isLoaded()) { // If loading did not finish, keep the earlier records, which are more
+                       // complete.
+      records =
+          Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
+              .toList();
+    }
+  }
+
+  void beginJoint(MultiHeadTargetService ours) {
+    hasLease = ours.served()::mayAnswer;
+    joint = ours;
+    isHead = true;
+  }
+
+  void endJoint() {
+    joint = null;
+  }
+
+  void setHead(Supplier<Optional<String>> now) {
+    head = now;
+  }
+
+  /** Sets the cluster's targets, and the heads that serve the multi-head targets. */
+  void setClusterTargets(List<TargetRecord> now, Supplier<HeadsSnapshot> by) {
+    records = List.copyOf(now);
+    heads = by;
+  }
+
+  void setIdentities(Map<UUID, Long> stored) {
+    identities = stored;
+  }
+
+  // Targets that this node serves
+
+  String node() {
+    return node;
+  }
+
+  LunArrayProvider arrays() {
+    return arrays;
+  }
+
+  boolean isShared() {
+    return isShared;
+  }
+
+  /**
+   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has
+   * changed the targets that this node serves or most recently served.
+   */
+  boolean hasLease() {
+    return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
+  }
+
+  Optional<ServedTargets> single() {
+    return Optional.ofNullable(single);
+  }
+
+  Optional<MultiHeadTargetService> joint() {
+    return Optional.ofNullable(joint);
+  }
+
+  /**
+   * Returns the failover targets, which one head serves at a time.
+   *
+   * @throws CommandException if they cannot be changed on this node
+   */
+  ServedTargets requireSingle() throws CommandException {
+    // This node may still be listed as the head if it has just stopped serving.
+    Optional<String> other = head().filter(name -> !name.equals(node));
+    return single()
+        .orElseThrow(() ->
+            refused(
+                other.isPresent()
+                    ? "node %s does not change targets, as %s serves them for the cluster; run the command on that node"
+                        .formatted(node, other.get())
+                    : "no node serves the cluster's targets now, and only one that does can change them; start one with --iscsi ADDR, or wait until it has taken over"));
+  }
+
+  /**
+   * Returns the multi-head targets.
+   *
+   * @throws CommandException if they cannot be changed on this node
+   */
+  MultiHeadTargetService requireJoint() throws CommandException {
+    if (!isShared) {
+      throw refused(
+          "node %s belongs to no cluster, so no other node serves targets with it".formatted(node));
+    }
+    List<String> others = heads.get().names();
+    return joint()
+        .orElseThrow(() ->
+            refused(
+                "node %s serves no targets, and only nodes that do can change them; %s"
+                    .formatted(
+                        node,
+                        others.isEmpty()
+                            ? "start one with --iscsi ADDR"
+                            : "run the command on " + String.join(" or ", others))));
+  }
+
+  /** Returns the sets of failover targets and multi-head targets that this node serves. */
+  Stream<ServedTargets> served() {
+    return Stream.concat(single().stream(), joint().map(MultiHeadTargetService::served).stream());
+  }
+
+  /** Returns the set of served targets that contains the named target. */
+  Optional<ServedTargets> servedSetOf(String target) {
+    return served().filter(some -> some.find(target).isPresent()).findFirst();
+  }
+
+  /** Returns the record of the named target, or empty if this node does not serve it. */
+  Optional<TargetRecord> localRecord(String name) {
+    return servedSetOf(name).flatMap(some -> some.find(name)).map(ServedTarget::record);
+  }
+
+  Optional<LogicalUnitFactory.Unit> unit(UUID array) {
+    return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
+  }
+
+  /** Returns whether the cluster lists the named node as a head, even if that node is down. */
+  public boolean hasHead(String name) {
+    return heads.get().all().values().stream().anyMatch(one -> one.entry().node().equals(name));
+  }
+
+  /**
+   * Returns whether all arrays of the failover targets are running on this node. Does not block.
+   */
+  public boolean hasAllFailoverArrays() {
+    return single().map(ServedTargets::records).orElse(records).stream()
+        .filter(target -> !target.hasMode())
+        .flatMap(target -> target.luns().stream())
+        .allMatch(lun -> arrays.cards().of(lun.arrayUuid()).isPresent());
+  }
+
+  /** Returns how an array is used, if it is a LUN that this node serves. */
+  public Optional<Use> use(UUID array) {
+    return served()
+        .flatMap(some -> some.all().stream())
+        .flatMap(target ->
+            target.record().lun(array).stream()
+                .map(lun -> new Use(target.record().name(), lun, users(target, array))))
+        .findFirst();
+  }
+
+  private List<String> users(ServedTarget target, UUID array) {
+    Stream<String> elsewhere =
+        joint().stream().flatMap(ours -> ours.dependents(target.record(), array).stream());
+    return Stream.concat(target.initiators().stream(), elsewhere).toList();
+  }
+
+  /**
+   * Returns how an array is used as a LUN, like {@link #use}, but first catches up with recent
+   * changes by other nodes.
+   */
+  public Optional<Use> useNow(UUID array) throws IOException {
+    MultiHeadTargetService ours = joint;
+    if (ours != null && use(array).isPresent()) {
+      ours.catchUp();
+    }
+    return use(array);
+  }
+
+  // Targets that any node serves
+
+  /** Returns the cluster's targets. The list is empty on a standalone node. */
+  List<TargetRecord> inCluster() {
+    return records;
+  }
+
+  Optional<TargetRecord> inCluster(String name) {
+    return records.stream().filter(target -> target.name().equals(name)).findFirst();
+  }
+
+  /** Returns how an array is used, if it is a LUN of any node. */
+  Optional<Use> anyUse(UUID array) {
+    Stream<Use> elsewhere =
+        records.stream()
+            .flatMap(target ->
+                target.lun(array).map(lun -> new Use(target.name(), lun, List.of())).stream());
+    return use(array).or(elsewhere::findFirst);
+  }
+
+  /** Returns the records of all targets, whichever node serves them, sorted by name. */
+  List<TargetRecord> all() {
+    Optional<ServedTargets> alone = single().filter(ServedTargets::isLoaded);
+    return Stream.concat(
+            alone.stream().flatMap(ours -> ours.records().stream()),
+            records.stream()
+                .filter(target -> alone.isEmpty() || target.hasMode())
+                .map(target -> localRecord(target.name()).orElse(target)))
+        .sorted(Comparator.comparing(TargetRecord::name))
+        .toList();
+  }
+
+  /** Returns the status of all targets, sorted by name. */
+  public List<TargetStatus> list() {
+    Optional<ServedTargets> ours = single().filter(ServedTargets::isLoaded);
+    List<String> alone = head().stream().toList();
+    HeadsSnapshot together = heads();
+    Stream<TargetStatus> here =
+        ours.stream()
+            .flatMap(some -> some.all().stream())
+            .map(target -> status(target.record(), alone, target.sessions(node)));
+    Stream<TargetStatus> others =
+        records.stream()
+            .filter(target -> ours.isEmpty() || target.hasMode())
+            .map(target ->
+                target.hasMode()
+                    ? status(target, together.names(), together.sessions(target.name()))
+                    : status(target, alone, List.of()));
+    return Stream.concat(here, others).sorted(Comparator.comparing(TargetStatus::iqn)).toList();
+  }
+
+  private TargetStatus status(
+      TargetRecord target, List<String> heads, List<TargetStatus.Session> sessions) {
+    return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit, identities);
+  }
+
+  /** Returns the node that serves the failover targets, if there is one. */
+  public Optional<String> head() {
+    return head.get();
+  }
+
+  /** Returns the nodes that serve the multi-head targets. */
+  HeadsSnapshot heads() {
+    return joint().map(MultiHeadTargetService::heads).orElseGet(heads);
+  }
+
+  /**
+   * Returns the status of the heads, as {@code ha status} shows it.
+   *
+   * @param dying the incarnations that have not been declared dead yet, with the reason for each
+   */
+  public HeadsStatus heads(Map<Long, String> dying) throws CommandException {
+    return joint == null && isHead ? HeadsStatus.unknown(node) : requireJoint().status(dying);
+  }
+
+  /**
+   * Returns the portal addresses of all nodes that currently serve the multi-head targets, as far
+   * as this node knows.
+   */
+  public List<String> portals() {
+    return heads().all().values().stream()
+        .filter(HeadsSnapshot.Head::isUp)
+        .flatMap(one -> one.entry().addresses().stream())
+        .toList();
+  }
+
+  /**
+   * Returns the heads of the multi-head targets that advertise no address of their own. A host that
+   * runs discovery against another node does not learn of the paths through these heads.
+   */
+  public List<String> headsWithoutAddress() {
+    return heads().withoutAddress();
+  }
+
+  /** The path to the multi-head targets through one head. */
+  public record HeadPath(String node, List<String> portals, boolean up) {}
+
+  /** Returns the paths to the targets that several nodes serve, including paths that are down. */
+  public List<HeadPath> paths() {
+    return records.stream().noneMatch(TargetRecord::hasMode)
+        ? List.of()
+        : heads().all().values().stream()
+            .map(one ->
+                new HeadPath(
+                    one.entry().node(),
+                    one.entry().portals(),
+                    one.isUp() && !one.entry().portals().isEmpty()))
+            .toList();
+  }
+
+  /** Returns this node's interlink, if it has one. */
+  public Optional<HeadsStatus.Link> link() {
+    return joint().flatMap(ours -> ours.status(Map.of()).link());
+  }
+}

@@ -1,0 +1,444 @@
+package io.mirrorctl.node;
+
+import static java.util.stream.Collectors.toMap;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.nbd.Certificates;
+import io.mirrorctl.node.IscsiHosts.Host;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.HeadsStatus;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+
+/** Tests a LUN that two nodes serve together when one or both of them suffer a fault. */
+@Tag("slow")
+class MultiHeadFaultsTest {
+  private static final String UNAVAILABLE = "status 2, sense 2/040c";
+
+  @TempDir private Path directory;
+
+  /** Returns the LUN's access state through a head, as reported by the same or another head. */
+  private static Optional<String> state(Host asked, String head) throws IOException {
+    HeadsStatus status = asked.node.ask(new NodeRequest.Heads());
+    return status.heads().stream()
+        .filter(one -> one.node().equals(head))
+        .findFirst()
+        .flatMap(HeadsStatus.Head::aluaState);
+  }
+
+  private static boolean serves(Host host) throws IOException {
+    String self = host.node.ask(new NodeRequest.Heads()).self();
+    return state(host, self).filter(now -> now.startsWith("active")).isPresent();
+  }
+
+  private static Optional<String> master(Host asked) throws IOException {
+    return asked.node.ask(new NodeRequest.Heads()).luns().getFirst().master();
+  }
+
+  private static void awaitState(String state, String head, Host... asked) {
+    for (Host one : asked) {
+      await().atMost(TestTimeout.AFTER).until(() -> state(one, head).equals(Optional.of(state)));
+    }
+  }
+
+  private static void awaitMaster(String head, Host... asked) {
+    for (Host one : asked) {
+      await().atMost(TestTimeout.AFTER).until(() -> master(one).equals(Optional.of(head)));
+    }
+  }
+
+  /**
+   * Waits until the disk rejects a command, and returns the error. All earlier responses must be
+   * successful.
+   */
+  private static IOException awaitFailure(PlainInitiator initiator) {
+    try {
+      while (true) {
+        initiator.write(5, 1);
+        assertThat(initiator.read(5)).isEqualTo(1);
+      }
+    } catch (IOException e) {
+      return e;
+    }
+  }
+
+  /** Returns the LUN's access state through a head that is not its master. */
+  private static String slaveState(TargetMode mode) {
+    return switch (mode) {
+      case ACTIVE_ACTIVE, PROXY -> "active/non-optimized";
+      case BALANCED -> "active/optimized";
+      case ACTIVE_STANDBY -> "standby";
+      case ACTIVE_UNAVAILABLE -> "unavailable";
+    };
+  }
+
+  private IscsiHosts hosts(TargetMode mode) throws Exception {
+    var hosts = new IscsiHosts(directory, true);
+    return mode == TargetMode.PROXY ? hosts.withInterlink(directory.resolve("pki")) : hosts;
+  }
+
+  @Test
+  void aMasterThatLosesItsPathToADiskLeavesTheLunToTheOtherHead() throws Exception {
+    loseTheWayToADisk(TargetMode.ACTIVE_ACTIVE);
+  }
+
+  @Tag("nightly")
+  @ParameterizedTest
+  @EnumSource(
+      mode = EnumSource.Mode.EXCLUDE,
+      names = {"ACTIVE_ACTIVE", "PROXY"})
+  void aMasterThatLosesItsPathToADiskLeavesTheLunInEveryModeButProxy(TargetMode mode)
+      throws Exception {
+    loseTheWayToADisk(mode);
+  }
+
+  private void loseTheWayToADisk(TargetMode mode) throws Exception {
+    try (IscsiHosts hosts = hosts(mode).withDiskPaths()) {
+      Host a = hosts.startWithTarget(Optional.of(mode));
+      Host b = hosts.start("b");
+      awaitState(slaveState(mode), "b", a, b);
+      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+        byA.write(3, 1);
+
+        a.disk.orElseThrow().cut();
+
+        assertThat(awaitFailure(byA)).hasMessage(UNAVAILABLE);
+        awaitMaster("b", a, b);
+        awaitState("unavailable", "a", a, b);
+        assertThat(awaitFailure(byA)).hasMessage(UNAVAILABLE);
+        assertThat(byB.read(3)).isEqualTo(1);
+        byB.write(3, 2);
+
+        a.disk.orElseThrow().restore();
+
+        if (slaveState(mode).startsWith("active")) {
+          awaitState(slaveState(mode), "a", a, b);
+          assertThat(byA.read(3)).isEqualTo(2);
+        }
+      }
+    }
+  }
+
+  /** A command that an initiator sends to a disk. */
+  private interface Command {
+    void ask() throws IOException;
+  }
+
+  /**
+   * Retries while the disk is busy, as initiators do. In proxy mode the disk is busy while it has
+   * no master.
+   */
+  private static void retryWhileBusy(Command command) {
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> {
+          try {
+            command.ask();
+            return true;
+          } catch (IOException e) {
+            assertThat(e).hasMessage("status 8");
+            return false;
+          }
+        });
+  }
+
+  @Tag("nightly")
+  @Test
+  void inProxyModeAMasterThatLosesItsDiskPathStaysAvailable() throws Exception {
+    try (IscsiHosts hosts = hosts(TargetMode.PROXY).withDiskPaths()) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host b = hosts.start("b");
+      awaitState("active/non-optimized", "b", a, b);
+      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+        byA.write(3, 1);
+
+        a.disk.orElseThrow().cut();
+
+        retryWhileBusy(() -> byA.write(3, 2));
+        awaitMaster("b", a, b);
+        awaitState("active/non-optimized", "a", a, b);
+        assertThat(byB.read(3)).isEqualTo(2);
+        byB.write(3, 3);
+        assertThat(byA.read(3)).isEqualTo(3);
+      }
+    }
+  }
+
+  @Test
+  void aHeadWhoseArrayTakesLongToStopFollowsTheOthersMeanwhile() throws Exception {
+    try (IscsiHosts hosts = hosts(TargetMode.ACTIVE_ACTIVE).withDiskPaths()) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host b = hosts.start("b");
+      awaitState("active/non-optimized", "b", a, b);
+      b.disk.orElseThrow().hang();
+      var stop = new FutureTask<>(() -> b.node.ask(new NodeRequest.Stop("vol")));
+      Thread _ = Thread.ofVirtual().start(stop);
+      awaitState("unavailable", "b", a, b);
+
+      var _ = a.change(new TargetChange.Allow(IscsiHosts.TARGET, "iqn.2026-01.com.example:late"));
+      assertThat(b.node.<List<TargetStatus>>ask(new NodeRequest.Targets()).getFirst().initiators())
+          .hasSize(2);
+
+      assertThat(stop.isDone()).as("the array has stopped").isFalse();
+      b.disk.orElseThrow().resume();
+      var _ = stop.get();
+    }
+  }
+
+  /**
+   * Returns whether a node is in the given head state: serving alone, serving with others, or
+   * unknown.
+   */
+  private static boolean isIn(String state, Host host) throws IOException {
+    return host.node.ask(new NodeRequest.Heads()).state().equals(state);
+  }
+
+  private static Map<String, String> components(Host host) throws IOException {
+    return host.node.ask(new NodeRequest.Heads()).components().stream()
+        .collect(
+            toMap(HeadsStatus.Component::component, HeadsStatus.Component::state, (a, _) -> a));
+  }
+
+  @Test
+  void aMasterThatLosesZooKeeperIsFollowedByTheOtherHeadAndComesBackBehindIt() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true)) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_STANDBY));
+      Host b = hosts.start("b");
+      awaitState("standby", "b", a, b);
+      await().until(() -> isIn("ha", a) && isIn("ha", b));
+      await()
+          .untilAsserted(() ->
+              assertThat(components(a))
+                  .containsEntry("luns", "ready")
+                  .containsEntry("portals", "open")
+                  .containsEntry("mastership", "master"));
+      await().untilAsserted(() -> assertThat(components(b)).containsEntry("mastership", "slave"));
+      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal())) {
+        byA.write(3, 1);
+        a.link.cut();
+        assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
+      }
+      awaitMaster("b", b);
+      await().atMost(TestTimeout.AFTER).until(() -> isIn("unknown", a) && isIn("single", b));
+      try (PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+        assertThat(byB.read(3)).isEqualTo(1);
+        byB.write(3, 2);
+
+        a.link.restore();
+
+        awaitState("standby", "a", a, b);
+        await().until(() -> isIn("ha", a) && isIn("ha", b));
+        assertThat(byB.read(3)).isEqualTo(2);
+      }
+    }
+  }
+
+  @Test
+  void aHeadWithoutTheArrayCannotTakeOver() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true)) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host b = hosts.start("b");
+      await().until(() -> isIn("ha", a) && isIn("ha", b));
+      var _ = b.node.ask(new NodeRequest.Stop("vol"));
+      for (Host host : List.of(a, b)) {
+        await().until(() -> isIn("single", host));
+        assertThat(host.node.<HeadsStatus>ask(new NodeRequest.Heads()).reason())
+            .contains("only a has vol in use");
+      }
+    }
+  }
+
+  @Test
+  void anUnconfirmedDeathOfAHeadIsShownWithWhatItWaitsFor() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true).withFence("exit 1")) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host b = hosts.start("b");
+      await().until(() -> isIn("ha", b));
+      a.kill();
+      await()
+          .atMost(TestTimeout.AFTER)
+          .untilAsserted(() -> {
+            HeadsStatus status = b.node.ask(new NodeRequest.Heads());
+            assertThat(status.state()).isEqualTo("single");
+            HeadsStatus.Head dead = status.heads().getFirst();
+            assertThat(dead.state()).isEqualTo("dying");
+            assertThat(dead.aluaState()).contains("unavailable");
+            assertThat(dead.waiting().orElse("")).contains("the fence command ended with status 1");
+          });
+    }
+  }
+
+  @Test
+  void nobodyServesWhileBothHeadsAreCutOffAndNothingIsForgotten() throws Exception {
+    cutBothOff(TargetMode.ACTIVE_ACTIVE);
+  }
+
+  @Tag("nightly")
+  @ParameterizedTest
+  @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "ACTIVE_ACTIVE")
+  void nobodyServesWhileBothHeadsAreCutOffInAnyMode(TargetMode mode) throws Exception {
+    cutBothOff(mode);
+  }
+
+  private void cutBothOff(TargetMode mode) throws Exception {
+    try (IscsiHosts hosts = hosts(mode)) {
+      Host a = hosts.startWithTarget(Optional.of(mode));
+      Host b = hosts.start("b");
+      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+        byA.reserve(7);
+        byA.write(3, 1);
+        a.link.cut();
+        b.link.cut();
+        assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
+        // In that mode, b responds to none of these commands.
+        if (mode != TargetMode.ACTIVE_UNAVAILABLE) {
+          assertThat(awaitEnd(byB)).hasMessageNotContaining("status");
+        }
+      }
+      for (Host head : List.of(a, b)) {
+        await().atMost(TestTimeout.AFTER).until(() -> head.node.iscsiAddresses().isEmpty());
+      }
+
+      a.link.restore();
+      b.link.restore();
+
+      int serving = slaveState(mode).startsWith("active") ? 2 : 1;
+      await()
+          .atMost(TestTimeout.AFTER)
+          .ignoreExceptionsInstanceOf(CommandException.class) // One node has not joined yet.
+          .until(() -> (serves(a) ? 1 : 0) + (serves(b) ? 1 : 0) == serving);
+      for (Host head : List.of(a, b)) {
+        if (serves(head)) {
+          try (PlainInitiator again = PlainInitiator.loginPatiently(head.awaitPortal())) {
+            assertThat(again.keys()).containsExactly(7L);
+            assertThat(again.holder()).containsExactly(7L);
+            retryWhileBusy(() -> assertThat(again.read(3)).isEqualTo(1));
+          }
+        }
+      }
+    }
+  }
+
+  /** Sends commands that need no disk access until the connection ends. */
+  private static IOException awaitEnd(PlainInitiator initiator) {
+    try {
+      while (true) {
+        var _ = initiator.keys();
+      }
+    } catch (IOException e) {
+      return e;
+    }
+  }
+
+  private static boolean waitsForItsLease(Host host) throws IOException {
+    return host.node.ask(new NodeRequest.Why(Optional.empty())).stream()
+        .anyMatch(waiter -> waiter.what().endsWith("to renew its lease"));
+  }
+
+  @Test
+  void aHeadDoesNotRespondWithoutItsLeaseAndResumesWhenItIsRenewed() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true).withTimeBehindLeases(Duration.ofSeconds(10))) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+        initiator.write(3, 1);
+        hosts.stopZooKeeper();
+        await().atMost(TestTimeout.AFTER).until(() -> waitsForItsLease(a));
+        assertThat(PlainInitiator.loginStatus(a.awaitPortal(), 2))
+            .as("try later")
+            .isEqualTo(0x0301);
+        var answer = new FutureTask<>(() -> initiator.read(3));
+        Thread _ = Thread.ofVirtual().start(answer);
+
+        hosts.startZooKeeperAgain();
+
+        assertThat(answer.get()).as("by the same connection").isEqualTo(1);
+      }
+    }
+  }
+
+  private static void assembleAnew(Host host, NodeRequest.Assemble how) throws IOException {
+    await()
+        .atMost(TestTimeout.AFTER)
+        .ignoreExceptionsInstanceOf(CommandException.class) // A session has not ended yet.
+        .until(() -> host.node.ask(new NodeRequest.Stop("vol")) != null);
+    var _ = host.node.ask(how);
+  }
+
+  @Test
+  void anArrayThatComesBackWithoutOrderIsNotServedByHeadsThatAllWrite() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true)) {
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      awaitState("active/optimized", "a", a);
+      assembleAnew(a, hosts.assemble(false));
+      awaitState("unavailable", "a", a);
+      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+        assertThat(awaitFailure(initiator)).hasMessage(UNAVAILABLE);
+      }
+
+      assembleAnew(a, hosts.assemble(true));
+
+      awaitState("active/optimized", "a", a);
+      try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
+        initiator.write(3, 1);
+      }
+    }
+  }
+
+  /** Copies the certificate and key of a node. */
+  private static void copyFiles(String node, Path from, Path to) throws IOException {
+    for (String kind : List.of("-key.pem", "-cert.pem")) {
+      Files.copy(
+          from.resolve(node + kind), to.resolve(node + kind), StandardCopyOption.REPLACE_EXISTING);
+    }
+  }
+
+  @Test
+  void withoutTheInterlinkTheMasterGoesOnAndTheOtherPathIsUnavailable() throws Exception {
+    Path pki = directory.resolve("pki");
+    Path kept = Files.createDirectory(directory.resolve("kept"));
+    Path foreign = directory.resolve("foreign");
+    new Certificates(foreign, "a").sign("b", "ec", "DNS:b");
+    try (var hosts = new IscsiHosts(directory, false).withInterlink(pki)) {
+      copyFiles("b", pki, kept);
+      copyFiles("b", foreign, pki); // No node trusts this certificate.
+      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host b = hosts.start("b");
+      awaitState("unavailable", "b", a, b);
+      try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
+          PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
+        byA.write(3, 1);
+        assertThat(awaitFailure(byB)).hasMessage(UNAVAILABLE);
+        awaitMaster("a", a, b);
+
+        copyFiles("b", kept, pki);
+
+        awaitState("active/non-optimized", "b", a, b);
+        assertThat(byB.read(3)).isEqualTo(1);
+        byB.write(3, 2);
+        assertThat(byA.read(3)).isEqualTo(2);
+      }
+    }
+  }
+}

@@ -1,0 +1,142 @@
+package io.mirrorctl.node.cluster;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.dlm.member.ClusterRoster;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.SplittableRandom;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+
+/** Simulates clusters of randomly named nodes that join, die, leave unfinished work and return. */
+class NodeNameChurnTest {
+  private static final int STEPS = 5_000;
+
+  /** The check that is omitted before a node number is reassigned to another name. */
+  enum Bug {
+    NONE,
+    WHO_IS_THERE,
+    SLOTS_THAT_WAIT,
+    WHO_MAY_BE_RESTARTING
+  }
+
+  private final Map<Integer, String> there = new HashMap<>();
+  private final Map<Integer, Set<String>> tenures = new HashMap<>();
+  private final Map<Integer, Long> gone = new HashMap<>();
+  private NodeNumberMap known = NodeNumberMap.NONE;
+  private NodeLastSeenTimes seen = NodeLastSeenTimes.NONE;
+  private long now = 1_800_000_000_000L;
+  private int names;
+  private int renamed;
+
+  /** Runs one simulation and returns the violation, if any. */
+  private static Optional<String> life(long seed, Bug bug) {
+    var cluster = new NodeNameChurnTest();
+    var random = new SplittableRandom(seed);
+    for (int step = 0; step < STEPS; step++) {
+      Optional<String> wrong = cluster.step(random, bug);
+      if (wrong.isPresent()) {
+        return wrong;
+      }
+    }
+    return cluster.renamed > 500 ? Optional.empty() : Optional.of("no number got another name");
+  }
+
+  private Optional<String> step(SplittableRandom random, Bug bug) {
+    now += random.nextLong(10_000);
+    switch (random.nextInt(5)) {
+      case 0, 1 -> {
+        return come("container-" + ++names, bug);
+      }
+      case 2 -> {
+        return come("container-" + random.nextInt(Math.max(1, names - 100), names + 2), bug);
+      }
+      case 3 -> {
+        if (!there.isEmpty()) {
+          int number = pick(there.keySet(), random);
+          there.remove(number);
+          gone.put(number, now);
+          seen = seen.with(Set.of(number), now);
+          if (random.nextBoolean()) {
+            tenures.put(number, Set.of("array"));
+          }
+        }
+      }
+      default -> {
+        if (!tenures.isEmpty()) {
+          tenures.remove(pick(tenures.keySet(), random));
+        }
+      }
+    }
+    return Optional.empty();
+  }
+
+  private static int pick(Set<Integer> numbers, SplittableRandom random) {
+    return numbers.stream().sorted().skip(random.nextInt(numbers.size())).findFirst().orElseThrow();
+  }
+
+  private Optional<String> come(String name, Bug bug) {
+    Optional<Integer> number = known.numberOf(name).or(known::free);
+    if (number.isEmpty()) {
+      number =
+          new NodeNumberReuse(
+                  known,
+                  new ClusterRoster(
+                      bug == Bug.WHO_IS_THERE ? Set.of() : there.keySet(),
+                      Set.of(),
+                      Optional.empty()),
+                  bug == Bug.SLOTS_THAT_WAIT ? Map.of() : tenures,
+                  bug == Bug.WHO_MAY_BE_RESTARTING ? NodeLastSeenTimes.NONE : seen,
+                  now)
+              .longestOffline();
+      if (number.isEmpty()) {
+        return Optional.empty(); // The node retries later.
+      }
+      Optional<String> wrong = wrong(number.get());
+      if (wrong.isPresent()) {
+        return wrong;
+      }
+      renamed++;
+    }
+    known = known.with(number.get(), name);
+    there.put(number.get(), name);
+    Set<Integer> all = new HashSet<>(there.keySet());
+    seen = seen.with(all, now);
+    return Optional.empty();
+  }
+
+  private Optional<String> wrong(int number) {
+    if (there.containsKey(number)) {
+      return Optional.of("two nodes have number " + number);
+    }
+    if (tenures.containsKey(number)) {
+      return Optional.of("the slot of number %d waits for a takeover".formatted(number));
+    }
+    return now - gone.getOrDefault(number, 0L) < NodeNumberReuse.RESTART.toMillis()
+        ? Optional.of("the node of number %d has just gone".formatted(number))
+        : Optional.empty();
+  }
+
+  @Tag("slow")
+  @Test
+  void aNumberNeverGoesToAnotherWhileItsNodeMayNeedIt() {
+    for (long seed = 0; seed < 50; seed++) {
+      assertThat(life(seed, Bug.NONE)).as("seed %d", seed).isEmpty();
+    }
+  }
+
+  @Tag("slow")
+  @ParameterizedTest
+  @EnumSource(names = "NONE", mode = EnumSource.Mode.EXCLUDE)
+  void aBugThatIsPlantedIsFound(Bug bug) {
+    assertThat(LongStream.range(0, 50).filter(seed -> life(seed, bug).isPresent()).findFirst())
+        .isPresent();
+  }
+}

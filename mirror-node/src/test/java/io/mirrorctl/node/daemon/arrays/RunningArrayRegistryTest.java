@@ -1,0 +1,125 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
+import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.BooleanSupplier;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class RunningArrayRegistryTest {
+  @TempDir private Path directory;
+
+  /** A front end that refuses every array. */
+  private static final class RefusingFrontEnd implements ProtocolFrontEnd {
+    @Override
+    public void offer(RunningArray array) {
+      throw new IllegalArgumentException("the name is taken");
+    }
+
+    @Override
+    public void serve(BooleanSupplier unwanted) {}
+
+    @Override
+    public List<Endpoint> addresses() {
+      return List.of();
+    }
+
+    @Override
+    public String readyWords() {
+      return "";
+    }
+
+    @Override
+    public void checkUnused(RunningArray array) {}
+
+    @Override
+    public void disconnectClients() {}
+  }
+
+  private RunningArrayRegistry arrays() {
+    Env env = Env.system();
+    var disks = new DiskOpener(NbdClientTls.DEFAULT, "node n1");
+    var search = new DiskSearch(List.of(), disks, env);
+    var events = new EventFeed(env.wallClock());
+    var announced = new AnnouncedDiskLocator(disks, search, events, env);
+    var startup = new StartupArrays(List.of(), ScanConfig.NONE);
+    var last = new LastKnownDisks(Optional.empty());
+    return new RunningArrayRegistry(
+        new ArrayStarter(
+            "n1",
+            Duration.ofSeconds(30),
+            disks,
+            Optional.empty(),
+            announced,
+            new DegradedStartPolicy(ScanConfig.NONE, Optional.empty(), env),
+            env),
+        new DiskCatalog(search, startup, last, List::of),
+        new RestartStateRecorder(startup, last, events, env),
+        events,
+        env);
+  }
+
+  @Test
+  void aStartIncludesSearchedDisksOnlyIfTheArrayWasFoundByUuid() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    String a = disks.get(0).toString();
+    String b = disks.get(1).toString();
+    var request = NodeRequest.Assemble.of("vol", List.of(a)).withRun(true);
+    var nowhere = new DiskSearch(List.of(), DiskOpener.DEFAULT, Env.system());
+    var everywhere = new DiskSearch(List.of(directory + "/*"), DiskOpener.DEFAULT, Env.system());
+    RunningArrayRegistry arrays = arrays();
+    try {
+      RunningArray listed = arrays.assemble(request, Optional.empty());
+      UUID uuid = listed.uuid();
+      assertThat(listed.wasMeantToInclude(a, nowhere)).isTrue();
+      assertThat(listed.wasMeantToInclude(b, everywhere)).isFalse();
+      arrays.stop("vol");
+
+      RunningArray found = arrays.assemble(request, Optional.of(uuid));
+      assertThat(found.wasMeantToInclude(b, everywhere)).isTrue();
+      assertThat(found.wasMeantToInclude(b, nowhere)).isFalse();
+      nowhere.setRememberedDisks(List.of(b));
+      assertThat(found.wasMeantToInclude(b, nowhere)).isTrue();
+    } finally {
+      arrays.end();
+    }
+  }
+
+  /** Otherwise, the array's disks would remain in use, and no command could stop it. */
+  @Test
+  void anArrayThatCannotBeOfferedIsStopped() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
+    RunningArrayRegistry arrays = arrays();
+    arrays.offerThrough(new RefusingFrontEnd());
+
+    assertThatThrownBy(() -> arrays.assemble(request, Optional.empty()))
+        .isInstanceOf(IllegalArgumentException.class);
+    assertThat(arrays.all()).isEmpty();
+    try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
+      assertThat(mirror.array().status().degraded()).isFalse();
+    }
+  }
+}

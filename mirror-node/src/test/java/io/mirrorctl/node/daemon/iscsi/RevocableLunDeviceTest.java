@@ -1,0 +1,74 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+@Timeout(TestTimeout.SECONDS)
+class RevocableLunDeviceTest {
+  private final CountDownLatch begun = new CountDownLatch(1);
+  private final CountDownLatch goOn = new CountDownLatch(1);
+  private final CountDownLatch closed = new CountDownLatch(1);
+
+  /** A device that blocks a write until the test releases it. */
+  private final class Slow extends ForwardingDevice {
+    private Slow() {
+      super(new SimDisk("disk", 1 << 20));
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      begun.countDown();
+      try {
+        goOn.await();
+      } catch (InterruptedException e) {
+        throw new AssertionError(e);
+      }
+      super.write(offset, from, options);
+    }
+
+    @Override
+    public void close() {
+      closed.countDown();
+    }
+  }
+
+  @Test
+  void isClosedWhenTheLastWriteOfAnInitiatorHasReturned() throws Exception {
+    var medium = new RevocableLunDevice(new Slow(), Env.system());
+    CompletableFuture<Void> write =
+        CompletableFuture.runAsync(() -> {
+          try {
+            medium.write(0, ByteBuffer.allocate(512));
+          } catch (IOException e) {
+            throw new AssertionError(e);
+          }
+        });
+    begun.await();
+    CompletableFuture<Boolean> sawItsEnd =
+        CompletableFuture.supplyAsync(() -> {
+          try {
+            medium.close();
+            return write.isDone() || medium.counts().writes() == 1;
+          } catch (IOException e) {
+            throw new AssertionError(e);
+          }
+        });
+    closed.await();
+    assertThat(sawItsEnd).as("a write is under way").isNotDone();
+    goOn.countDown();
+    assertThat(sawItsEnd.join()).isTrue();
+    write.join();
+  }
+}

@@ -1,0 +1,111 @@
+package io.mirrorctl.node.daemon.nbd;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.server.WriterLock.Answer;
+import io.mirrorctl.node.daemon.arrays.ArrayUser;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class NbdIscsiExclusionLockTest {
+  @TempDir Path directory;
+  private final List<ArrayUser> nodes = new ArrayList<>();
+  private EmbeddedZooKeeper server;
+  private NbdIscsiExclusionLock a;
+  private NbdIscsiExclusionLock b;
+
+  @BeforeEach
+  void start() throws Exception {
+    server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+    a = lock(1);
+    b = lock(2);
+  }
+
+  @AfterEach
+  void stop() {
+    nodes.forEach(ArrayUser::close);
+    server.close();
+  }
+
+  private NbdIscsiExclusionLock lock(int number) throws Exception {
+    var node = new ArrayUser(server, number);
+    nodes.add(node);
+    return new NbdIscsiExclusionLock(node.lockspace(), "n%d"::formatted, Env.system());
+  }
+
+  @Test
+  void disconnectedClientsDoNotBlockALun() throws Exception {
+    assertThat(a.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    a.leave();
+    b.leave();
+
+    a.reserveForLun();
+    await().atMost(TestTimeout.AFTER).until(a::isReserved);
+    b.reserveForLun();
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.NO);
+
+    b.release();
+    a.release();
+    await().atMost(TestTimeout.AFTER).until(() -> !a.isReserved());
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void allNodesKeepALunOnceTheLastWriterHasGone() throws Exception {
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    a.reserveForLun();
+    b.reserveForLun();
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.NO);
+    b.leave();
+    assertThat(a.awaitReserved()).containsExactly("n2");
+
+    b.leave();
+    await().atMost(TestTimeout.AFTER).until(() -> a.isReserved() && b.isReserved());
+  }
+
+  @Test
+  void aClientThatConnectsWhileALunIsRefusedMayWriteAfterwards() throws Exception {
+    NbdIscsiExclusionLock c = lock(3);
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+    a.reserveForLun();
+    assertThat(a.awaitReserved()).containsExactly("n2");
+    var client = new FutureTask<>(() -> c.enter(TestTimeout.AFTER));
+    Thread waiting = Thread.ofPlatform().start(client);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+
+    a.release();
+    assertThat(client.get()).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void aNodeThatDiesBeforeItHasMadeALunKeepsNoClientFromWriting() throws Exception {
+    a.reserveForLun();
+    await().atMost(TestTimeout.AFTER).until(a::isReserved);
+    nodes.getFirst().die();
+    assertThat(b.enter(TestTimeout.AFTER)).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void aWaitingClientLearnsOfALunWhenTheNodeDoes() throws Exception {
+    a.reserveForLun();
+    await().atMost(TestTimeout.AFTER).until(a::isReserved);
+    var client = new FutureTask<>(() -> b.enter(TestTimeout.AFTER));
+    Thread waiting = Thread.ofPlatform().start(client);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+
+    b.reserveForLun();
+    assertThat(client.get()).isEqualTo(Answer.NO);
+  }
+}

@@ -1,0 +1,173 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.ScsiCommandSender.WRITE;
+import static io.mirrorctl.node.targets.ScsiCommandSender.outcome;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.base.Strings;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.Test;
+
+/** Tests how heads change their targets and apply the changes of other heads. */
+class MultiHeadTargetServiceTest extends MultiNodeFixture {
+
+  private static final int LONGEST_NAME = 223;
+
+  @Test
+  void anArrayThatHasGoneToAnotherTargetMeanwhileIsOneLun() throws Exception {
+    try (var node = new MultiHeadTestNode(server, 1)) {
+      node.create(A);
+      node.create(B);
+      node.map(B, "vol");
+      TargetRecord.Lun lun = node.record(B).luns().getFirst();
+
+      // Simulate a change by another head, of which this head learns only at the end.
+      node.store.put(node.record(B).without(lun));
+      node.store.put(node.record(A).with(lun));
+      node.targets.follow(node.store);
+
+      assertThat(node.arrays.used).containsExactly("vol");
+      assertThat(node.joint.served().units()).hasSize(1);
+      assertThat(node.record(A).luns()).containsExactly(lun);
+      assertThat(node.record(B).luns()).isEmpty();
+    }
+  }
+
+  @Test
+  void aTargetWithALunThatCannotBeServedKeepsNothing() throws Exception {
+    try (var node = new MultiHeadTestNode(server, 1)) {
+      node.create(A);
+      node.map(A, "vol");
+      node.map(A, "bad");
+      TargetRecord record = node.record(A);
+      node.store.remove(A);
+      node.targets.follow(node.store);
+      assertThat(node.arrays.used).isEmpty();
+
+      node.store.put(record);
+      UUID bad = node.arrays.find("bad").uuid();
+      node.store.removeLun(bad);
+      var _ =
+          Await.answer(
+              node.luns.put(bad.toString(), "of another release", OptionalInt.empty()), "writing");
+      assertThatThrownBy(() -> node.targets.follow(node.store)).isInstanceOf(IOException.class);
+      assertThat(node.arrays.used).isEmpty();
+    }
+  }
+
+  @Test
+  void aTargetIsNotDeletedWhileAnInitiatorIsConnectedToItAtAnotherNode() throws Exception {
+    try (var here = new MultiHeadTestNode(server, 1);
+        var there = new MultiHeadTestNode(server, 2)) {
+      here.create(A);
+      var _ = here.targets.operations().change(new TargetChange.Allow(A, HOST));
+      Nexus session = there.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
+      there.joint.refresh();
+      assertThatThrownBy(() -> here.targets.operations().change(new TargetChange.Delete(A)))
+          .hasMessageContaining("is not deleted, as " + HOST + " (at n2) may be using it");
+
+      session.close();
+      there.joint.refresh();
+      assertThat(here.targets.operations().change(new TargetChange.Delete(A)))
+          .isEqualTo(A + " is deleted");
+      assertThat(there.joint.served().all()).isEmpty();
+    }
+  }
+
+  /** ZooKeeper limits the size of a record. */
+  @Test
+  void aRegistrationIsRefusedWhenTheRecordIsFullAndOthersContinue() throws Exception {
+    try (var node = new MultiHeadTestNode(server, 1)) {
+      String target = Strings.padEnd(A, LONGEST_NAME, '-');
+      node.create(target);
+      node.map(target, "vol");
+      var _ = node.targets.operations().change(new TargetChange.Allow(target, TargetChange.ANY));
+      UUID array = node.arrays.find("vol").uuid();
+      assertThat(isMaster(node, array)).as("who maps an array leads it").isTrue();
+      var sessions = new ArrayList<Nexus>();
+      String end = "GOOD";
+      while (end.equals("GOOD")) {
+        String host = Strings.padEnd("%s%03d".formatted(HOST, sessions.size()), LONGEST_NAME, '-');
+        Nexus session =
+            node.targets.logins().connect(target, new InitiatorPort(host, 1), 1, () -> {});
+        sessions.add(session);
+        end =
+            outcome(session, "5f 00 00 0000 00000018 00", "00".repeat(15) + "07" + "00".repeat(8));
+      }
+      assertThat(end).isEqualTo("5/5504");
+      assertThat(sessions).hasSizeBetween(100, 256);
+
+      String byKey = "00".repeat(7) + "07" + "00".repeat(16);
+      Nexus first = sessions.getFirst();
+      assertThat(outcome(first, "5f 01 05 0000 00000018 00", byKey)).isEqualTo("GOOD");
+      assertThat(outcome(first, "5f 00 00 0000 00000018 00", byKey)).as("leaves").isEqualTo("GOOD");
+    }
+  }
+
+  @Test
+  void anInitiatorFindsTheTargetAndItsDiskRightAfterAHeadOpens() throws Exception {
+    try (var first = new MultiHeadTestNode(server, 1);
+        var next = new MultiHeadTestNode(server, 2, false)) {
+      first.create(A);
+      first.map(A, "vol");
+      var _ = first.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      Nexus session = next.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
+      var seen = new ArrayList<String>();
+      next.opened =
+          () -> {
+            next.targets.logins().offersFor(HOST).forEach(offer -> seen.add(offer.target()));
+            seen.add(outcome(session, 0, WRITE));
+          };
+
+      next.joint.begin();
+
+      assertThat(seen).containsExactly(A, "GOOD");
+    }
+  }
+
+  @Test
+  void theHeadThatMapsAnArrayIsItsMasterHoweverSoonOthersLearnOfIt() throws Exception {
+    // This node would be the first to take a LUN that has no master.
+    try (var there = new MultiHeadTestNode(server, 1);
+        var here = new MultiHeadTestNode(server, 2)) {
+      here.create(A);
+      var done = new AtomicBoolean();
+      CompletableFuture<Void> hearing =
+          CompletableFuture.runAsync(() -> {
+            while (!done.get()) {
+              there.follow();
+            }
+          });
+      for (int i = 0; i < 10; i++) {
+        here.map(A, "vol" + i);
+      }
+      done.set(true);
+      hearing.join();
+      assertThat(here.joint.status(Map.of()).luns())
+          .hasSize(10)
+          .allMatch(lun -> lun.master().equals(Optional.of("n2")));
+    }
+  }
+
+  /** Another head may get the array sooner. */
+  @Test
+  void theHeadThatMapsAnArrayIsItsMasterEvenDuringATakeover() throws Exception {
+    try (var node = new MultiHeadTestNode(server, 1)) {
+      node.create(A);
+      node.arrays.away.set(10);
+      node.map(A, "vol");
+      assertThat(isMaster(node, node.arrays.find("vol").uuid())).isTrue();
+    }
+  }
+}

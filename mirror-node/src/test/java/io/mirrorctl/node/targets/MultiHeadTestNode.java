@@ -1,0 +1,164 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.ha.ClusterLunGateManager;
+import io.mirrorctl.ha.RealMember;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+
+/** A test node that serves targets together with other nodes. */
+final class MultiHeadTestNode implements AutoCloseable {
+
+  final RealMember member;
+  final Arrays arrays = new Arrays();
+  final ClusterTargetStore store;
+  final SharedRecords luns;
+  final ClusterLunGateManager gates;
+  final NodeTargetManager targets;
+  final MultiHeadTargetService joint;
+
+  /** A hook that runs as soon as initiators can connect. */
+  Runnable opened = () -> {};
+
+  MultiHeadTestNode(EmbeddedZooKeeper server, int number) throws IOException {
+    this(server, number, true);
+  }
+
+  MultiHeadTestNode(EmbeddedZooKeeper server, int number, boolean begins) throws IOException {
+    member = new RealMember(server, "/targets-of-heads", number);
+    Lockspace.Node node = member.node();
+    store = new ClusterTargetStore(node);
+    luns = new SharedRecords(node, "luns");
+    gates = ClusterLunGateManager.join(node, member.membership(), Map.of());
+    targets = new NodeTargetManager("n" + number, arrays, new Unheard(), Env.system());
+    joint =
+        targets.join(
+            gates,
+            store,
+            number,
+            new NodeTargetManager.PortalControl() {
+              @Override
+              public void open(Consumer<List<Endpoint>> shows) {
+                shows.accept(List.of(new Endpoint.Tcp("10.0.0." + number, 3260)));
+                opened.run();
+              }
+
+              @Override
+              public void close() {}
+            },
+            new HeadInterlink.Setup(
+                Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
+    if (begins) {
+      joint.begin();
+    }
+  }
+
+  void create(String target) throws IOException {
+    var _ =
+        targets
+            .operations()
+            .change(new TargetChange.Create(target, Optional.of(TargetMode.ACTIVE_ACTIVE)));
+  }
+
+  void map(String target, String array) throws IOException {
+    var _ = targets.operations().change(new TargetChange.Map(target, array));
+  }
+
+  void follow() {
+    try {
+      targets.follow(store);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  TargetRecord record(String target) {
+    return joint.served().find(target).orElseThrow().record();
+  }
+
+  @Override
+  public void close() {
+    joint.endFollowing();
+    member.close();
+  }
+
+  /** A fake in which every array exists. */
+  static final class Arrays implements LunArrayProvider {
+    /** The names of the arrays that LUNs are using. */
+    final List<String> used = new CopyOnWriteArrayList<>();
+
+    private final FakeLunLabels cards = new FakeLunLabels("cluster c");
+
+    /** The number of further lookups that find an array not yet running. */
+    final AtomicInteger away = new AtomicInteger();
+
+    @Override
+    public ArrayProperties find(String array) {
+      return new ArrayProperties(new UUID(1, array.hashCode()), 512, 4096, true, false, true);
+    }
+
+    @Override
+    public BlockDevice medium(
+        TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+      String name = lun.array();
+      used.add(name);
+      return new ForwardingDevice(new SimDisk(name, 1 << 20)) {
+        @Override
+        public long sizeBytes() {
+          return away.getAndUpdate(left -> Math.max(0, left - 1)) > 0 ? 0 : super.sizeBytes();
+        }
+
+        @Override
+        public void close() {
+          used.remove(name);
+        }
+      };
+    }
+
+    @Override
+    public LunLabelStore cards() {
+      return cards;
+    }
+
+    @Override
+    public void claim(UUID array) {}
+
+    @Override
+    public void claimEverywhere(UUID array) {}
+
+    @Override
+    public List<String> claimElsewhere(UUID array) {
+      return List.of();
+    }
+
+    @Override
+    public void keepAtomicWrites(UUID array, boolean keeps, boolean force) {}
+
+    @Override
+    public void release(UUID array) {}
+  }
+
+  private static final class Unheard implements LoginReport {
+    @Override
+    public void refused(String initiator, String message) {}
+
+    @Override
+    public void lost(String initiator, String message) {}
+  }
+}

@@ -1,0 +1,148 @@
+package io.mirrorctl.node.targets;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.state.LunStore;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+
+/** Tests how a node starts with its stored targets. */
+class NodeTargetManagerTest extends SingleNodeFixture {
+
+  @Test
+  void storedTargetsAreRestoredCompletelyOrNotAtAll() throws IOException {
+    try (NodeTargetManager targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      assertThatThrownBy(this::open).hasMessageContaining("another process");
+    }
+    arrays.claimed.clear();
+    try (NodeTargetManager again = open()) {
+      assertThat(again.known().list().getFirst().luns()).hasSize(1);
+      assertThat(arrays.claimed).as("before the array is there").containsExactly(ARRAY);
+    }
+    Path file = directory.resolve("targets").resolve(DISKS + ".target");
+    String kept = Files.readString(file);
+    for (String bad :
+        List.of(
+            "",
+            "{}",
+            "null",
+            kept.substring(0, kept.length() / 2),
+            kept.replace("\"version\":1", "\"version\":2"),
+            kept.replace(DISKS, DISKS + "2"),
+            kept.replace("\"blockSize\":512", "\"blockSize\":513"))) {
+      assertThat(bad).isNotEqualTo(kept);
+      Files.writeString(file, bad);
+      assertThatThrownBy(this::open).hasMessageContaining(file.toString());
+    }
+  }
+
+  /** This applies in a cluster. Files stand in for the cluster's records here. */
+  @Test
+  void aNodeThatCannotTakeTargetsOverKeepsOthersFromWritingToThem() throws IOException {
+    try (NodeTargetManager targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+    }
+    Path kept = directory.resolve("targets");
+    try (var node = new NodeTargetManager("n1", arrays, told, Env.system())) {
+      try (var records = new FileTargetStore(kept)) {
+        node.begin(Optional.empty(), records, () -> true);
+        node.end();
+      }
+      assertThat(arrays.claimed).as("another node has the LUN").containsExactly(ARRAY);
+
+      Files.writeString(kept.resolve(DISKS + ".target"), "");
+      try (var records = new FileTargetStore(kept)) {
+        assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
+            .isInstanceOf(IOException.class);
+        node.end();
+      }
+      assertThat(arrays.claimed).containsExactly(ARRAY);
+      assertThat(node.known().list()).hasSize(1);
+    }
+  }
+
+  /** A store that returns targets sorted by name. */
+  private record InOrder(TargetStore files) implements TargetStore {
+    @Override
+    public List<TargetRecord> read() throws IOException {
+      return files.read().stream().sorted(Comparator.comparing(TargetRecord::name)).toList();
+    }
+
+    @Override
+    public void put(TargetRecord target) throws IOException {
+      files.put(target);
+    }
+
+    @Override
+    public void remove(String name) throws IOException {
+      files.remove(name);
+    }
+
+    @Override
+    public ReleasedLunNumbers numbers(String target) throws IOException {
+      return files.numbers(target);
+    }
+
+    @Override
+    public void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
+      files.putNumbers(target, numbers);
+    }
+
+    @Override
+    public LunStore lun(UUID array) {
+      return files.lun(array);
+    }
+
+    @Override
+    public void removeLun(UUID array) throws IOException {
+      files.removeLun(array);
+    }
+
+    @Override
+    public void close() throws IOException {
+      files.close();
+    }
+  }
+
+  @Test
+  void whatIsLoadedAlreadyIsNotOpenedAgainWhenTheRestIsTriedAgain() throws IOException {
+    String bad = DISKS + "2";
+    try (NodeTargetManager targets = open()) {
+      for (String target : List.of(DISKS, bad)) {
+        targets.operations().change(new TargetChange.Create(target));
+        targets
+            .operations()
+            .change(new TargetChange.Map(target, target.equals(bad) ? "other" : "vol"));
+      }
+    }
+    Path kept = directory.resolve("targets");
+    Path lun = kept.resolve(arrays.find("other").uuid() + ".lun");
+    String record = Files.readString(lun);
+    Files.writeString(lun, "cut off");
+    arrays.opened.clear();
+    try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
+        var records = new InOrder(new FileTargetStore(kept))) {
+      assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
+          .isInstanceOf(IOException.class);
+      assertThat(arrays.opened).contains(ARRAY);
+      Files.writeString(lun, record);
+
+      node.load();
+
+      assertThat(arrays.opened).containsOnlyOnce(ARRAY);
+      assertThat(node.known().list()).hasSize(2);
+      node.end();
+    }
+  }
+}

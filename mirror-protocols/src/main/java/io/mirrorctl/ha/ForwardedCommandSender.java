@@ -1,0 +1,466 @@
+package io.mirrorctl.ha;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoCompletionGroup;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SharedRanges.Visit;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.link.LinkRequestResult;
+import io.mirrorctl.ha.link.LinkSession;
+import io.mirrorctl.ha.link.RemoteBufferHandle;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.scsi.MasterForwardingPath.ForwardedCommand;
+import io.mirrorctl.scsi.MasterForwardingPath.LostException;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The commands that this head forwards to the other head over one connection.
+ *
+ * <p>Each command has a validity period, during which the initiator is certain to be still waiting
+ * for the command. The master starts a modification only within that period. When the link goes
+ * down, this head therefore only has to wait until the validity period expires, because the master
+ * never starts the command afterwards.
+ *
+ * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes
+ * would save system calls, but would cost as many thread switches and add latency.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class ForwardedCommandSender {
+  /**
+   * The maximum number of commands in flight; further commands wait on this head. Each command
+   * lends the other head at most one buffer.
+   */
+  private static final int MAX_IN_FLIGHT = 128;
+
+  /** The size of the response buffer for commands that do not specify how much data they return. */
+  private static final int DEFAULT_BUFFER_BYTES = 64 << 10;
+
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
+
+  /**
+   * The longest validity period that this head reports for a command. During the validity period,
+   * the initiator is certain to keep waiting for the command.
+   */
+  private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
+
+  /**
+   * The time after which an unanswered visit is overdue. A visit is a command that is forwarded to
+   * the head that owns the command's range. An overdue visit indicates that a disk is stalling the
+   * other head.
+   */
+  private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /**
+   * The allowance for clock drift, as a divisor. The clocks of two heads may differ in speed by at
+   * most 1/100.
+   */
+  private static final int DRIFT = 100;
+
+  private final LinkSession link;
+  private final Set<NexusSession> known;
+  private final Env env;
+  private final Semaphore places = new Semaphore(MAX_IN_FLIGHT, true);
+  private final Map<Long, PendingCommand> waiting = new ConcurrentHashMap<>();
+  private final AtomicLong last = new AtomicLong();
+
+  /**
+   * The sessions that have been announced to the other head, each with the number by which the
+   * other head identifies the session.
+   */
+  private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
+
+  /**
+   * Whether the other head may support visits, which are commands forwarded to the owner of a
+   * range. A head of an earlier release does not support visits, and acquires the range instead.
+   */
+  private volatile boolean knowsVisits = true;
+
+  /**
+   * Whether a command that was forwarded to the owner of a range was overdue at the last poll.
+   * While this flag is set, this head acquires ranges itself instead of forwarding such commands.
+   */
+  private volatile boolean isHeldUp;
+
+  /** The commands to send when the next batch is submitted. */
+  private final Queue<PendingCommand> started = new ConcurrentLinkedQueue<>();
+
+  private final Runnable asking = this::sendStarted;
+  private final Future<?> pollTask;
+
+  /**
+   * Creates the state for one connection.
+   *
+   * @param known the sessions that have sent commands over an earlier connection; the sessions of
+   *     this connection are added to it
+   */
+  ForwardedCommandSender(LinkSession link, Set<NexusSession> known, Env env) {
+    this.link = link;
+    this.known = known;
+    this.env = env;
+    this.pollTask = env.repeat("look after commands at the other head", POLL_INTERVAL, this::poll);
+  }
+
+  private void poll() {
+    long now = env.ticker().read();
+    isHeldUp = waiting.values().stream().anyMatch(one -> one.isOverdueVisit(now));
+    waiting.values().forEach(PendingCommand::sendInitiatorState);
+  }
+
+  /**
+   * Forwards a command and waits for its result; see {@link
+   * io.mirrorctl.scsi.MasterForwardingPath#execute}.
+   */
+  @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
+    places.acquireUninterruptibly();
+    try {
+      var over = new CountDownLatch(1);
+      var one =
+          new PendingCommand(forwarded, introduced(forwarded.session()), _ -> over.countDown());
+      one.ask();
+      Uninterruptibles.awaitUninterruptibly(over);
+      return one.outcome();
+    } finally {
+      places.release();
+    }
+  }
+
+  /**
+   * Forwards a command without blocking; see {@link io.mirrorctl.scsi.MasterForwardingPath#start}.
+   */
+  boolean start(Batch batch, ForwardedCommand forwarded) {
+    boolean takesVisits = knowsVisits && !isHeldUp;
+    if ((forwarded.isVisit() && !takesVisits)
+        || places.hasQueuedThreads()
+        || !places.tryAcquire()) {
+      return false;
+    }
+    long session;
+    try {
+      session = introduced(forwarded.session());
+    } catch (DeviceException e) {
+      places.release();
+      return false;
+    }
+    started.add(new PendingCommand(forwarded, session, this::complete));
+    batch.onSubmit(asking);
+    return true;
+  }
+
+  private void sendStarted() {
+    IoCompletionGroup.of(() -> {
+      for (PendingCommand one = started.poll(); one != null; one = started.poll()) {
+        try {
+          one.ask();
+        } catch (DeviceException | OutOfMemoryError e) {
+          places.release();
+          one.forwarded.ended(null); // A thread retries the command and reports the outcome.
+        }
+      }
+    });
+  }
+
+  /** Reports the outcome of a command that was started without blocking. */
+  private void complete(PendingCommand one) {
+    if (one.mustWait()) {
+      env.ioWhenPossible(() -> reportOutcome(one));
+    } else {
+      reportOutcome(one);
+    }
+  }
+
+  private void reportOutcome(PendingCommand one) {
+    try {
+      ScsiResult of = one.outcome();
+      places.release();
+      one.forwarded.ended(of);
+    } catch (DeviceException e) {
+      places.release();
+      one.forwarded.failed(e);
+    }
+  }
+
+  private static DeviceException notForwarded(LinkRequestResult why) {
+    return new DeviceException(
+        IoFailure.BUSY, "cannot forward the request to the master now: " + why);
+  }
+
+  // ---- Sessions
+
+  /**
+   * Returns the number of a session, announcing the session to the other head before its first
+   * command.
+   */
+  private long introduced(NexusSession session) throws DeviceException {
+    Long number = announced.get(session);
+    return number != null ? number : introduce(session);
+  }
+
+  private synchronized long introduce(NexusSession session) throws DeviceException {
+    Long other = announced.get(session);
+    if (other != null) {
+      return other;
+    }
+    long number = last.incrementAndGet();
+    for (ByteBuffer part : SessionAnnouncement.encode(session, known.contains(session))) {
+      send(ProxyMessageType.SESSION, number, part);
+    }
+    announced.put(session, number);
+    known.add(session);
+    return number;
+  }
+
+  /** Notifies the other head that a session has ended and that its commands have completed. */
+  void ended(NexusSession session) {
+    Long number = announced.remove(session);
+    if (number != null) {
+      LinkRequestResult _ = link.send(number, ProxyMessageType.SESSION_OVER::begin);
+    }
+  }
+
+  private void send(ProxyMessageType word, long id, ByteBuffer content) throws DeviceException {
+    LinkRequestResult sent = link.send(id, message -> word.begin(message).put(content));
+    if (sent != LinkRequestResult.SUCCESS) {
+      throw notForwarded(sent);
+    }
+  }
+
+  // ---- Incoming messages
+
+  /** Handles the other head's report that a command has completed. */
+  void ended(long id, ByteBuffer message) throws ProtocolViolation {
+    PendingCommand one = waiting.get(id);
+    if (one == null) {
+      throw new ProtocolViolation("received a completion for a command that was not sent");
+    }
+    one.take(ForwardedResult.read(message), LinkSession.inlineData(message));
+    one.end();
+  }
+
+  /** Ends all pending commands because the link is down. */
+  void lost() {
+    pollTask.cancel(false);
+    waiting.values().forEach(PendingCommand::end);
+  }
+
+  /** A command that has been sent to the other head or is about to be sent. */
+  private final class PendingCommand {
+    private final long id = last.incrementAndGet();
+    private final long since = env.ticker().read();
+    private final ForwardedCommand forwarded;
+    private final long session;
+    private final Consumer<PendingCommand> whenOver;
+    private volatile @Nullable ForwardedResult result;
+
+    /**
+     * The buffer for the data that the command returns, or null if the command sends data to the
+     * other head.
+     */
+    private @Nullable ByteBuffer room;
+
+    private @Nullable RemoteBufferHandle loan;
+
+    /** The time, on this head's ticker, until which the other head may start the command. */
+    private volatile long until;
+
+    /**
+     * Creates a command that has not been sent yet.
+     *
+     * @param session the number of the session
+     * @param whenOver called once when the command has completed or the link is down, unless the
+     *     command was not sent; {@link #outcome} must be called afterwards
+     */
+    PendingCommand(ForwardedCommand forwarded, long session, Consumer<PendingCommand> whenOver) {
+      this.forwarded = forwarded;
+      this.session = session;
+      this.whenOver = whenOver;
+    }
+
+    /** Sends the command without blocking. If sending fails, the command has had no effect. */
+    void ask() throws DeviceException {
+      ByteBuffer data = forwarded.data();
+      if (data == null) {
+        room =
+            AlignedBuffers.shared()
+                .acquire(forwarded.gives() > 0 ? forwarded.gives() : DEFAULT_BUFFER_BYTES);
+      }
+      ByteBuffer memory = data == null ? room : data;
+      boolean isLoaded = link.acceptsInline(memory.remaining());
+      boolean begun = false;
+      try {
+        if (!isLoaded) {
+          loan = link.lend(memory, data == null ? Access.WRITE : Access.READ);
+          if (loan == null) {
+            throw notForwarded(LinkRequestResult.BUSY);
+          }
+        }
+        waiting.put(id, this);
+        begun = true;
+        Region place = loan == null ? new Region(-1, 0, 0, memory.remaining()) : loan.place();
+        Consumer<ByteBuffer> command =
+            message -> write(ProxyMessageType.EXECUTE.begin(message), place);
+        LinkRequestResult sent =
+            isLoaded && data != null
+                ? link.sendInline(id, command, data, () -> {})
+                : link.send(id, command);
+        if (sent != LinkRequestResult.SUCCESS) {
+          throw notForwarded(sent);
+        }
+      } catch (DeviceException | RuntimeException | Error e) {
+        // The loss of the link may already have ended the command.
+        boolean hasEnded = begun && waiting.remove(id) == null;
+        if (!hasEnded) {
+          releaseBuffers(false);
+          throw e;
+        }
+      }
+    }
+
+    private void write(ByteBuffer command, Region memory) {
+      command.putLong(session);
+      ProxyMessageType.put(command, forwarded.unit());
+      byte[] cdb = forwarded.cdb();
+      command.putInt(cdb.length).put(Arrays.copyOf(cdb, ForwardedCommandExecutor.MAX_CDB_BYTES));
+      command.putInt(
+          room == null ? ForwardedCommandExecutor.SENDS : ForwardedCommandExecutor.RECEIVES);
+      memory.write(command);
+      putValidity(command);
+      command.putInt(forwarded.isVisit() ? 1 : 0).putLong(forwarded.version());
+    }
+
+    private void releaseBuffers(boolean keepsRoom) {
+      if (loan != null) {
+        loan.end();
+      }
+      if (room != null && !keepsRoom) {
+        AlignedBuffers.shared().release(room);
+      }
+    }
+
+    /**
+     * Writes how long the initiator is certain to keep waiting for the command, and how long the
+     * start of the command may be delayed. Both periods are measured from the last ping that this
+     * head received.
+     */
+    private void putValidity(ByteBuffer message) {
+      // Read the ping first, because the ping must be older than the time at which the periods are
+      // computed.
+      long ping = link.lastReceivedPing();
+      long counts = Math.min(forwarded.countsFor(), MAX_VALIDITY_NANOS);
+      message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
+      until = env.ticker().read() + counts + counts / DRIFT;
+    }
+
+    boolean isOverdueVisit(long now) {
+      return forwarded.isVisit() && now - since > VISIT_OVERDUE_NANOS;
+    }
+
+    /** Reports the state of the command's initiator to the other head. */
+    void sendInitiatorState() {
+      if (forwarded.isAborted()) {
+        LinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::begin);
+      } else if (forwarded.modifies() && forwarded.countsFor() > 0) {
+        LinkRequestResult _ =
+            link.send(id, message -> putValidity(ProxyMessageType.COUNTS.begin(message)));
+      }
+    }
+
+    /**
+     * Records the result of the command.
+     *
+     * @param returned the data that arrived with the result
+     */
+    void take(ForwardedResult end, ByteBuffer returned) throws ProtocolViolation {
+      if (returned.hasRemaining()) {
+        if (room == null || returned.remaining() != end.length() || end.length() > room.limit()) {
+          throw new ProtocolViolation(
+              "a command returned an unexpected payload of %d bytes"
+                  .formatted(returned.remaining()));
+        }
+        room.put(0, returned, returned.position(), returned.remaining());
+      }
+      result = end;
+    }
+
+    /** Ends the command, because the other head has reported its completion or the link is down. */
+    void end() {
+      if (waiting.remove(id) != null) {
+        whenOver.accept(this);
+      }
+    }
+
+    /** Returns whether {@link #outcome} would block. */
+    boolean mustWait() {
+      return result == null && forwarded.modifies();
+    }
+
+    /**
+     * Returns the result of the command, or null if the initiator must confirm again that it is
+     * still waiting for the command.
+     */
+    @Nullable ScsiResult outcome() throws DeviceException {
+      ForwardedResult end = result;
+      boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
+      ScsiResult of =
+          end == null || end.status() == null || isFailedVisit ? null : end.toScsi(room);
+      releaseBuffers(of != null && of.pooled());
+      if (end == null) {
+        throw awaitExpiry();
+      }
+      forwarded.onCapacityReported(end.blocks());
+      return of;
+    }
+
+    /**
+     * Processes the outcome of a command that was forwarded to the owner of its range, and returns
+     * whether this head must execute the command itself.
+     */
+    private boolean hasFailed(ForwardedResult end) {
+      if (end.visit() == null) {
+        knowsVisits = false;
+      } else if (end.visit() == Visit.LAST) {
+        forwarded.takeNext();
+      }
+      return end.status() != ScsiStatus.GOOD;
+    }
+
+    /**
+     * Waits until the other head can no longer start the command, and returns the exception to
+     * report.
+     */
+    private DeviceException awaitExpiry() {
+      if (!forwarded.modifies()) {
+        return notForwarded(LinkRequestResult.DISCONNECTED);
+      }
+      for (long left = until - env.ticker().read(); left > 0; left = until - env.ticker().read()) {
+        var past = new CountDownLatch(1);
+        Future<?> _ = env.timer().schedule(past::countDown, left, TimeUnit.NANOSECONDS);
+        Uninterruptibles.awaitUninterruptibly(past);
+      }
+      return new LostException("the interlink went down before the master responded");
+    }
+  }
+}

@@ -1,0 +1,89 @@
+package io.mirrorctl.ha.link;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.DualClockTimestamp;
+import io.mirrorctl.net.ProtocolViolation;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The send times of this head's pings. The send times show whether the other head is responsive,
+ * and give an upper bound on the age of the other head's messages.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class PingTracker {
+  private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
+
+  /** The link is considered down this long after the last answered ping was sent. */
+  private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  /**
+   * The number of send times that are kept. No more pings than this can be unanswered, because the
+   * oldest would already have timed out.
+   */
+  private static final int KEPT = 16;
+
+  @GuardedBy("this")
+  private final DualClockTimestamp[] sent = new DualClockTimestamp[KEPT];
+
+  @GuardedBy("this")
+  private long last;
+
+  @GuardedBy("this")
+  private long answered;
+
+  /**
+   * Creates the history.
+   *
+   * @param hello a moment before this head sent its hello, which counts as ping 0 and as answered
+   */
+  PingTracker(DualClockTimestamp hello) {
+    sent[0] = hello;
+  }
+
+  /** Returns whether the next ping is due. */
+  synchronized boolean isDue(DualClockTimestamp now) {
+    return now.nanos() - sentAt(last).nanos() >= INTERVAL_NANOS;
+  }
+
+  /**
+   * Records a ping that is about to be sent.
+   *
+   * @return the number of the ping
+   */
+  synchronized long next(DualClockTimestamp now) {
+    last++;
+    sent[(int) (last % KEPT)] = now;
+    return last;
+  }
+
+  /** Records the response to a ping. */
+  synchronized void answered(long number) throws ProtocolViolation {
+    if (number <= answered || number > last) {
+      throw new ProtocolViolation("received an unexpected answer to ping %d".formatted(number));
+    }
+    answered = number;
+  }
+
+  /** Returns whether the other head has been silent for too long. */
+  synchronized boolean isSilent(DualClockTimestamp now) {
+    return last - answered >= KEPT || now.nanos() - sentAt(answered).nanos() > TIMEOUT_NANOS;
+  }
+
+  /**
+   * Returns an upper bound on the age of any action that the other head took after it had received
+   * the given ping.
+   *
+   * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
+   */
+  synchronized long nanosSince(long number, DualClockTimestamp now) {
+    return number < 0 || number > last || last - number >= KEPT
+        ? Long.MAX_VALUE
+        : sentAt(number).nanosUntil(now);
+  }
+
+  @GuardedBy("this")
+  private DualClockTimestamp sentAt(long number) {
+    return sent[(int) (number % KEPT)];
+  }
+}

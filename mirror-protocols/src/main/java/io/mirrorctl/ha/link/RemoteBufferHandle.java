@@ -1,0 +1,53 @@
+package io.mirrorctl.ha.link;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import java.nio.ByteBuffer;
+
+/** A buffer of this head that the other head can access until the loan ends. */
+public interface RemoteBufferHandle {
+
+  /** The access that the other head has to the buffer. */
+  enum Access {
+    READ,
+    WRITE
+  }
+
+  /** Returns the location of the buffer, to be sent to the other head. */
+  Region place();
+
+  /**
+   * Ends the loan. When this method returns, the other head can no longer access the buffer. This
+   * method is idempotent.
+   */
+  void end();
+
+  /**
+   * A range of bytes in a buffer that one head has lent to the other. A region is encoded in 16
+   * bytes.
+   *
+   * @param buffer the number of the buffer
+   * @param use the number of times that this buffer number had been lent when the loan began; the
+   *     counter prevents a late request from reaching the buffer of a later loan
+   */
+  record Region(int buffer, int use, int offset, int length) {
+    public static final int BYTES = 16;
+
+    /** Returns a subrange of this range. */
+    public Region part(int from, int bytes) {
+      checkArgument(
+          from >= 0 && bytes >= 0 && bytes <= length - from, "%s+%s of %s", from, bytes, this);
+      return new Region(buffer, use, offset + from, bytes);
+    }
+
+    /** Reads a range from the buffer's current position, without validating it. */
+    public static Region read(ByteBuffer from) {
+      return new Region(from.getInt(), from.getInt(), from.getInt(), from.getInt());
+    }
+
+    /** Writes this range at the buffer's current position. */
+    public void write(ByteBuffer into) {
+      into.putInt(buffer).putInt(use).putInt(offset).putInt(length);
+    }
+  }
+}

@@ -1,0 +1,167 @@
+package io.mirrorctl.ha.link;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.ProtocolViolation;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.stream.IntStream;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The registry of this head's buffers that the other head may currently read or write. All access
+ * on behalf of the other head goes through this class, and is possible only while a buffer is lent.
+ * Once the loan has ended, the buffer belongs exclusively to its owner again.
+ *
+ * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy the
+ * data of one frame.
+ */
+final class RemoteBufferRegistry {
+  private final int bytes;
+  private final Slot[] slots;
+  private final Queue<Slot> free = new ConcurrentLinkedQueue<>();
+
+  /**
+   * Creates an empty registry.
+   *
+   * @param count the maximum number of buffers that can be lent at a time
+   * @param bytes the maximum size of each buffer
+   */
+  RemoteBufferRegistry(int count, int bytes) {
+    this.bytes = bytes;
+    this.slots = IntStream.range(0, count).mapToObj(Slot::new).toArray(Slot[]::new);
+    free.addAll(List.of(slots));
+  }
+
+  /**
+   * Lends the remaining bytes of a buffer.
+   *
+   * @return the loan, or null if too many buffers are already lent
+   */
+  @Nullable RemoteBufferHandle lend(ByteBuffer memory, Access access) {
+    checkArgument(
+        memory.remaining() <= bytes,
+        "a buffer of %s bytes is too large to lend",
+        memory.remaining());
+    Slot slot = free.poll();
+    return slot == null ? null : slot.lend(memory.slice(), access);
+  }
+
+  /**
+   * Writes the remaining bytes of the data to a location in a lent buffer.
+   *
+   * @return false if the buffer is no longer lent
+   * @throws ProtocolViolation if the buffer was never lent, or was not lent for this access
+   */
+  boolean write(Region to, ByteBuffer data) throws ProtocolViolation {
+    return slot(to).copy(to, Access.WRITE, data);
+  }
+
+  /**
+   * Copies a region of a lent buffer to the end of another buffer. The result and the exceptions
+   * are the same as for {@link #write}.
+   */
+  boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
+    return slot(from).copy(from, Access.READ, into);
+  }
+
+  /**
+   * Validates a region of a lent buffer that will be read later. The result and the exceptions are
+   * the same as for {@link #write}.
+   */
+  boolean isReadable(Region from) throws ProtocolViolation {
+    return slot(from).holds(from, Access.READ);
+  }
+
+  private Slot slot(Region place) throws ProtocolViolation {
+    if (place.buffer() < 0 || place.buffer() >= slots.length) {
+      throw new ProtocolViolation(
+          "the other head referred to buffer %d, which does not exist".formatted(place.buffer()));
+    }
+    return slots[place.buffer()];
+  }
+
+  private final class Slot {
+    private final int number;
+
+    @GuardedBy("this")
+    private int use;
+
+    @GuardedBy("this")
+    private @Nullable ByteBuffer memory;
+
+    @GuardedBy("this")
+    private Access access = Access.READ;
+
+    Slot(int number) {
+      this.number = number;
+    }
+
+    synchronized RemoteBufferHandle lend(ByteBuffer newMemory, Access newAccess) {
+      memory = newMemory;
+      access = newAccess;
+      use++;
+      var place = new Region(number, use, 0, newMemory.limit());
+      return new RemoteBufferHandle() {
+        @Override
+        public Region place() {
+          return place;
+        }
+
+        @Override
+        public void end() {
+          Slot.this.takeBack(place.use());
+        }
+      };
+    }
+
+    private synchronized void takeBack(int which) {
+      if (memory != null && use == which) {
+        memory = null;
+        free.add(this);
+      }
+    }
+
+    synchronized boolean holds(Region place, Access wanted) throws ProtocolViolation {
+      if (place.use() - use > 0) {
+        throw new ProtocolViolation(
+            "the other head referred to %s, which has not been lent yet".formatted(place));
+      }
+      if (memory == null || place.use() != use) {
+        return false;
+      }
+      if (access != wanted) {
+        throw new ProtocolViolation(
+            "the other head tried to access %s, which was lent only for %s access"
+                .formatted(place, access));
+      }
+      if (place.offset() < 0
+          || place.length() <= 0
+          || place.length() > memory.limit() - place.offset()) {
+        throw new ProtocolViolation(
+            "the other head referred to %s, which is outside the buffer of %d bytes"
+                .formatted(place, memory.limit()));
+      }
+      return true;
+    }
+
+    synchronized boolean copy(Region place, Access wanted, ByteBuffer data)
+        throws ProtocolViolation {
+      if (!holds(place, wanted)) {
+        return false;
+      }
+      ByteBuffer here = memory.slice(place.offset(), place.length());
+      if (wanted == Access.WRITE) {
+        here.put(data);
+      } else {
+        data.put(here);
+      }
+      return true;
+    }
+  }
+}

@@ -1,0 +1,69 @@
+package io.mirrorctl.iscsi;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.ConnectionResources;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.Quota;
+
+/**
+ * The resources that all connections of one iSCSI server share.
+ *
+ * @param little the unlimited memory budget for commands with little data
+ * @param asked the memory budget for read data and solicited write data
+ * @param unasked the memory budget for unsolicited write data
+ * @param logins the quota of logins in progress
+ * @param places the quota of sessions with a target
+ * @param discoveries the quota of discovery sessions, which any initiator that connects may open
+ * @param penalties the quota of initiators that are being delayed after a failed authentication
+ */
+record IscsiServerResources(
+    Env env,
+    IscsiConfig config,
+    TargetDirectory targets,
+    ByteBudget little,
+    ByteBudget asked,
+    ByteBudget unasked,
+    Quota extraThreads,
+    ConnectionWatchdog watch,
+    IscsiSessionRegistry sessions,
+    Quota logins,
+    Quota places,
+    Quota discoveries,
+    Quota penalties) {
+
+  /**
+   * The request limit per connection. The limit exceeds the command window to leave room for
+   * immediate commands and for responses that are being sent.
+   */
+  private static final int REQUESTS = 2 * CommandWindow.SIZE + 64;
+
+  /**
+   * The limit on extra threads. The server approaches this limit only when requests are blocked in
+   * a device.
+   */
+  private static final int THREADS = 2048;
+
+  static IscsiServerResources of(IscsiConfig config, TargetDirectory targets, Env env) {
+    long asked = config.inFlightBytes() / 4 * 3;
+    long unasked = config.inFlightBytes() - asked;
+    return new IscsiServerResources(
+        env,
+        config,
+        targets,
+        new ByteBudget(Long.MAX_VALUE, Long.MAX_VALUE),
+        new ByteBudget(asked, config.inFlightBytes() / 4),
+        new ByteBudget(unasked, unasked),
+        new Quota(THREADS),
+        new ConnectionWatchdog(env),
+        new IscsiSessionRegistry(env.ticker()),
+        new Quota(config.logins()),
+        new Quota(config.sessions()),
+        new Quota(config.logins()),
+        new Quota(config.logins()));
+  }
+
+  ConnectionResources terms() {
+    return new ConnectionResources(env, watch, extraThreads, REQUESTS, config.stallLimit());
+  }
+}

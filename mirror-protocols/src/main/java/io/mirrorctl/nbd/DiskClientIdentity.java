@@ -1,0 +1,91 @@
+package io.mirrorctl.nbd;
+
+import java.util.UUID;
+
+/** The identity that a client reports to a disk server. */
+public sealed interface DiskClientIdentity {
+
+  /** A client that does not identify itself, as any NBD client may. */
+  record Unknown() implements DiskClientIdentity {
+    @Override
+    public String toString() {
+      return "a client that is not a cluster node";
+    }
+  }
+
+  /** A cluster node, which shares the disk with the other nodes of its cluster. */
+  record Member(NodeIdentity node) implements DiskClientIdentity {
+    @Override
+    public String toString() {
+      return node.toString();
+    }
+  }
+
+  /**
+   * A client that wants exclusive or read-only access to the disk.
+   *
+   * @param id unique to this client, and the same on all of its connections
+   * @param writes whether the client will write
+   * @param returns whether the client has had the disk open before and relies on what it knows of
+   *     the contents
+   * @param name a human-readable name
+   */
+  record Single(UUID id, boolean writes, boolean returns, String name)
+      implements DiskClientIdentity {
+    @Override
+    public Single returning() {
+      return new Single(id, writes, true, name);
+    }
+
+    @Override
+    public String toString() {
+      return name;
+    }
+  }
+
+  /**
+   * A host that has attached an array of a node exclusively.
+   *
+   * @param id unique to this client, and the same on all of its connections to all nodes
+   * @param returns whether the host has written before and relies on that data
+   * @param name a human-readable name
+   */
+  record Attached(UUID id, boolean returns, String name) implements DiskClientIdentity {
+    @Override
+    public Attached returning() {
+      return new Attached(id, true, name);
+    }
+
+    @Override
+    public String toString() {
+      return name;
+    }
+  }
+
+  /** Returns a copy of this identity that is marked as having been connected before. */
+  default DiskClientIdentity returning() {
+    return this;
+  }
+
+  /**
+   * Returns whether both identities belong to the same client, which may resend a request on
+   * another of its connections.
+   */
+  default boolean isSameAs(DiskClientIdentity other) {
+    return switch (this) {
+      case Single(UUID id, _, _, _) -> other instanceof Single its && id.equals(its.id());
+      case Attached(UUID id, _, _) -> other instanceof Attached its && id.equals(its.id());
+      case Unknown _, Member _ -> equals(other);
+    };
+  }
+
+  /** Returns whether both clients may write to the same disk concurrently. */
+  default boolean canShareDiskWith(DiskClientIdentity other) {
+    return switch (this) {
+      case Unknown _, Attached _ -> false;
+      case Member(NodeIdentity node) ->
+          other instanceof Member(NodeIdentity its) && node.cluster().equals(its.cluster());
+      case Single(UUID id, _, _, _) -> other instanceof Single its && id.equals(its.id());
+    };
+  }
+}

@@ -1,0 +1,133 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FencingDevice;
+import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.nbd.NodeIdentity;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.net.UnknownHostException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * The administrative calls that a node makes to a disk server. These calls fence dead nodes, and
+ * terminate the sessions of nodes that have lost their connection to the server. Each call uses its
+ * own connection. The whole cluster may be waiting for a call to complete.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class DiskServerAdminClient implements LostSessionRecovery {
+  private static final Duration CUT_TIMEOUT = Duration.ofSeconds(2);
+
+  /** The timeout for connecting to a server that has just responded to another node. */
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
+
+  /**
+   * The timeout for the server's NBD greeting. The host has already accepted the connection, so
+   * only a proxy or a busy server can delay the greeting.
+   */
+  private static final Duration GREETING_TIMEOUT = Duration.ofSeconds(3);
+
+  private final ReconnectingServerLink link;
+  private final ClientSession.Setup setup;
+  private final NodeIdentity self;
+
+  DiskServerAdminClient(ReconnectingServerLink link, ClientSession.Setup setup, NodeIdentity self) {
+    this.link = link;
+    this.setup = setup;
+    this.self = self;
+  }
+
+  /** Fences dead nodes on the disk server; see {@link FencingDevice#fence}. */
+  Fence fence(Map<Integer, Long> nodes) throws IOException {
+    List<NodeIdentity> victims = self.peers(nodes);
+    setup.owed().add(nodes);
+    if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
+      return Fence.BEFORE_USE; // The next session delivers the fence before any request.
+    }
+    try {
+      // Test whether the host is reachable, because an idle connection may not have noticed that
+      // the host is dead. A dead host must not delay the takeover.
+      call(setup.in(Timeouts.RECONNECT), _ -> {});
+      Deadline deadline = setup.connectDeadline();
+      // Verify the disk's identity first. A server with a different disk would accept the fence,
+      // but the fence would protect nothing.
+      link.disk().probe(deadline);
+      call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));
+      setup.owed().markDelivered(nodes);
+      return Fence.DONE;
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      abortSession("a dead node has to be fenced first: " + ServerOutageState.describe(e));
+      return Fence.BEFORE_USE;
+    }
+  }
+
+  /**
+   * Ensures that dead nodes are fenced before the next request is sent; see {@link
+   * FencingDevice#fenceFirst}.
+   */
+  void fenceFirst(Map<Integer, Long> nodes) {
+    if (setup.owed().addNew(nodes)) {
+      abortSession("a dead node has to be fenced first");
+    }
+  }
+
+  /**
+   * Aborts the current session. The next session sends the pending fences to the server before any
+   * request.
+   */
+  private void abortSession(String why) {
+    // Do not use IoFailure.GONE, which would close the session cleanly. Data that the server has
+    // not yet read must be discarded.
+    link.abortSession(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
+  }
+
+  @Override
+  public Optional<LostSession> lost() {
+    return link.lostSession();
+  }
+
+  @Override
+  public void cut(LostSession session) throws IOException {
+    if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
+      throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
+    }
+    Deadline deadline = setup.in(CUT_TIMEOUT);
+    call(deadline, socket -> setup.greet(socket, deadline).cut(self, session));
+  }
+
+  @Override
+  public boolean abandon(LostSession cut) {
+    return !mayBeReachable() && link.abandon(cut);
+  }
+
+  /**
+   * Returns whether the server may be reachable again. After a server restart, the link may just be
+   * backing off before its next connection attempt. A server whose host name cannot be resolved
+   * counts as possibly reachable. Java caches a failed lookup for 10 s, and the lookup may have
+   * failed only because a container was restarting.
+   */
+  private boolean mayBeReachable() {
+    try {
+      call(
+          setup.in(CONNECT_TIMEOUT),
+          socket -> new HandshakeOptionChannel(socket, setup.in(GREETING_TIMEOUT)).greet());
+      return true;
+    } catch (IOException e) {
+      return e.getCause() instanceof UnknownHostException;
+    }
+  }
+
+  private void call(Deadline deadline, ClientSocket.Call call) throws IOException {
+    ClientSocket.call(setup.uri().address(), deadline, call);
+  }
+}

@@ -1,0 +1,292 @@
+package io.mirrorctl.nbd.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.base.Throwables;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.net.TlsContexts;
+import java.io.EOFException;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.security.cert.CertPathBuilderException;
+import java.security.cert.CertPathValidatorException;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateExpiredException;
+import java.security.cert.CertificateNotYetValidException;
+import java.util.Optional;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLEngine;
+import javax.net.ssl.SSLException;
+
+/**
+ * The wire protocol of the client's handshake: the greeting, TLS, and options with their replies.
+ * No input from the server can cause unbounded allocation or waiting.
+ *
+ * <p>Threading: confined to one thread.
+ */
+final class HandshakeOptionChannel {
+  /**
+   * The maximum length of a reply to any option that this client sends. Strings are limited to 4096
+   * bytes.
+   */
+  private static final int MAX_REPLY = 4096 + 64;
+
+  private final ClientSocket socket;
+  private Deadline deadline;
+  private final ByteBuffer in = ByteBuffer.allocate(2 * MAX_REPLY).flip();
+  private boolean noZeroes;
+
+  HandshakeOptionChannel(ClientSocket socket, Deadline deadline) {
+    this.socket = socket;
+    this.deadline = deadline;
+  }
+
+  /** Reads the server's greeting and sends the client flags. */
+  void greet() throws IOException {
+    need(16, "greeting");
+    long magic = in.getLong();
+    long style = in.getLong();
+    if (magic != Nbd.INIT_MAGIC) {
+      throw new ProtocolViolation(
+          "the greeting does not begin with NBDMAGIC; is this an NBD server?");
+    }
+    if (style == Nbd.OLDSTYLE_MAGIC) {
+      throw unsupported("the server speaks the oldstyle protocol, which cannot name exports");
+    }
+    if (style != Nbd.OPTION_MAGIC) {
+      throw new ProtocolViolation("unknown style 0x%016x".formatted(style));
+    }
+    need(2, "greeting");
+    int flags = in.getShort();
+    if ((flags & Nbd.FLAG_FIXED_NEWSTYLE) == 0) {
+      throw unsupported("the server speaks newstyle without \"fixed\", which is too old");
+    }
+    noZeroes = (flags & Nbd.FLAG_NO_ZEROES) != 0;
+    int answer = Nbd.FLAG_C_FIXED_NEWSTYLE | (noZeroes ? Nbd.FLAG_C_NO_ZEROES : 0);
+    send(ByteBuffer.allocate(4).putInt(answer));
+  }
+
+  /** Starts TLS, after which all data is encrypted. */
+  void startTls(NbdClientTls tls, NbdUri uri) throws IOException {
+    Reply reply = ask(Nbd.OPT_STARTTLS);
+    if (!reply.isAck()) {
+      throw unsupported("the server does not support TLS" + reply.text());
+    }
+    if (in.hasRemaining()) {
+      // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
+      // replies from the server.
+      throw new ProtocolViolation("plain bytes follow the acknowledgement of STARTTLS");
+    }
+    try {
+      socket.startTls(engine(tls, uri), deadline);
+    } catch (SSLException e) {
+      throw new IOException("cannot use the server: " + explain(e, tls), e);
+    }
+  }
+
+  /** Sets a new deadline. This method is for connections that remain in the handshake phase. */
+  void extendTo(Deadline next) {
+    deadline = next;
+  }
+
+  /** Sends an option, and returns its first reply. */
+  Reply ask(int option, byte... data) throws IOException {
+    sendOption(option, data);
+    return reply(option);
+  }
+
+  /**
+   * Requests an export with the legacy EXPORT_NAME option, and returns its size and transmission
+   * flags.
+   */
+  ByteBuffer exportName(String name) throws IOException {
+    sendOption(Nbd.OPT_EXPORT_NAME, name.getBytes(UTF_8));
+    try {
+      need(10, "answer to EXPORT_NAME");
+    } catch (EOFException e) {
+      throw new DeviceException(
+          IoFailure.GONE,
+          "the server closed the connection when export \"%s\" was requested; it may not have it"
+              .formatted(name),
+          e);
+    }
+    ByteBuffer sizeAndFlags = ByteBuffer.allocate(10).putLong(in.getLong()).putShort(in.getShort());
+    if (!noZeroes) {
+      need(Nbd.EXPORT_NAME_PADDING, "answer to EXPORT_NAME");
+      in.position(in.position() + Nbd.EXPORT_NAME_PADDING);
+    }
+    return sizeAndFlags.flip();
+  }
+
+  /** Notifies the server that this client disconnects without selecting an export. */
+  void abort() throws IOException {
+    sendOption(Nbd.OPT_ABORT, new byte[0]);
+  }
+
+  /** Returns whether the server has sent data that has not been consumed yet. */
+  boolean hasMore() {
+    return in.hasRemaining();
+  }
+
+  void sendOption(int option, byte[] data) throws IOException {
+    ByteBuffer out = ByteBuffer.allocate(Nbd.OPTION_HEADER_BYTES + data.length);
+    send(out.putLong(Nbd.OPTION_MAGIC).putInt(option).putInt(data.length).put(data));
+  }
+
+  private void send(ByteBuffer filled) throws IOException {
+    ByteBuffer[] out = {filled.flip()};
+    while (!socket.write(out)) {
+      socket.awaitWritable(deadline, "negotiating");
+    }
+  }
+
+  /**
+   * Reads the next reply to an option.
+   *
+   * @throws DeviceException if the server requires TLS first
+   */
+  Reply reply(int option) throws IOException {
+    String during = "answer to option " + option;
+    need(Nbd.OPTION_REPLY_HEADER_BYTES, during);
+    long magic = in.getLong();
+    int about = in.getInt();
+    int type = in.getInt();
+    int length = in.getInt();
+    if (magic != Nbd.OPTION_REPLY_MAGIC || about != option) {
+      throw new ProtocolViolation("the %s has an invalid header".formatted(during));
+    }
+    if (length < 0 || length > MAX_REPLY) {
+      throw new ProtocolViolation(
+          "%s bytes of %s".formatted(Integer.toUnsignedString(length), during));
+    }
+    need(length, during);
+    byte[] data = new byte[length];
+    in.get(data);
+    if (type == Nbd.REP_ERR_TLS_REQD && option != Nbd.OPT_STARTTLS) {
+      throw unsupported("the server requires TLS; write nbds:// instead of nbd://");
+    }
+    return new Reply(type, ByteBuffer.wrap(data));
+  }
+
+  private void need(int bytes, String what) throws IOException {
+    while (in.remaining() < bytes) {
+      in.compact();
+      int n;
+      try {
+        n = socket.read(in);
+      } finally {
+        in.flip();
+      }
+      if (n < 0) {
+        throw new EOFException("the server closed the connection before sending its " + what);
+      }
+      if (n == 0) {
+        socket.awaitReadable(deadline, "waiting for the server's " + what);
+      }
+    }
+  }
+
+  static DeviceException unsupported(String why) {
+    return new DeviceException(IoFailure.NOT_SUPPORTED, why);
+  }
+
+  /** Returns text from a server in a form that is safe to display. */
+  static String printable(String text) {
+    String clean =
+        text.codePoints()
+            .limit(200)
+            .map(c -> Character.isISOControl(c) ? ' ' : c)
+            .collect(StringBuilder::new, StringBuilder::appendCodePoint, StringBuilder::append)
+            .toString();
+    return "\"" + clean.strip() + "\"";
+  }
+
+  /** A reply to an option. */
+  record Reply(int type, ByteBuffer data) {
+
+    boolean isError() {
+      return (type & Nbd.REP_FLAG_ERROR) != 0;
+    }
+
+    /** Returns true if the server acknowledged the option, or false if it replied with an error. */
+    boolean isAck() throws ProtocolViolation {
+      if (!isError()) {
+        mustBeAck();
+      }
+      return !isError();
+    }
+
+    void mustBeAck() throws ProtocolViolation {
+      if (type != Nbd.REP_ACK) {
+        throw new ProtocolViolation("unexpected option reply %d".formatted(type));
+      }
+    }
+
+    /**
+     * Returns the message that the server sent with an error, formatted to be appended to another
+     * message.
+     */
+    String text() {
+      return data.hasRemaining()
+          ? "; it says " + printable(UTF_8.decode(data.duplicate()).toString())
+          : "";
+    }
+  }
+
+  /** Returns a human-readable explanation of a failed TLS handshake. */
+  private static String explain(SSLException e, NbdClientTls tls) {
+    Throwable cause = Throwables.getRootCause(e);
+    String said = String.valueOf(e.getMessage());
+    if (cause instanceof CertPathBuilderException || cause instanceof CertPathValidatorException) {
+      return "its certificate is not trusted: none of the authorities in %s has signed it (%s)"
+              .formatted(
+                  tls.authorities().map(Path::toString).orElse("the Java runtime"),
+                  cause.getMessage())
+          + "; name the PEM file of its authority with --disk-tls-ca";
+    }
+    if (cause instanceof CertificateExpiredException
+        || cause instanceof CertificateNotYetValidException) {
+      return "its certificate is not valid today (%s); renew it, or check the system clocks"
+          .formatted(cause.getMessage());
+    }
+    if (cause instanceof CertificateException
+        && (said.contains("name matching") || said.contains("ubject alternative"))) {
+      return "its certificate is for another name (%s); if that is right, give the name in the URL as tls-hostname=NAME"
+          .formatted(cause.getMessage());
+    }
+    if (said.contains("Received fatal alert")) {
+      return "it aborted the TLS handshake (%s); see the server's log".formatted(said);
+    }
+    return "the TLS handshake failed: " + said;
+  }
+
+  /** Creates a client TLS engine for a connection to the given URI. */
+  static SSLEngine engine(NbdClientTls tls, NbdUri uri) throws IOException {
+    SSLContext context = TlsContexts.client(tls.certificate(), tls.key(), tls.authorities());
+    Optional<String> dialled =
+        switch (uri.address()) {
+          case Endpoint.Tcp(String host, int _) -> Optional.of(host);
+          case Endpoint.Unix _ -> Optional.empty();
+        };
+    Optional<String> expected = uri.tlsHostname().or(() -> dialled);
+    SSLEngine engine =
+        expected.isPresent()
+            ? context.createSSLEngine(expected.get(), Nbd.PORT)
+            : context.createSSLEngine();
+    engine.setUseClientMode(true);
+    var parameters = engine.getSSLParameters();
+    parameters.setProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
+    if (tls.verifyHostname() && expected.isPresent()) {
+      parameters.setEndpointIdentificationAlgorithm("HTTPS");
+    }
+    engine.setSSLParameters(parameters);
+    return engine;
+  }
+}

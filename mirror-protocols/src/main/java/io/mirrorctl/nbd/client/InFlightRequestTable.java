@@ -1,0 +1,110 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.net.ProtocolViolation;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.stream.IntStream;
+
+/**
+ * The table of requests that are waiting for a reply on one connection, indexed by cookie.
+ *
+ * <p>The number of requests and their total payload are limited, so that a request's timeout is not
+ * used up by a long queue ahead of it. A cookie combines a slot number and a counter, so the cookie
+ * of a completed request cannot be mistaken for a later request in the same slot.
+ *
+ * <p>Threading: not thread-safe.
+ */
+final class InFlightRequestTable {
+  static final int SLOTS = 256;
+  static final long MAX_BYTES = 64L << 20;
+
+  private final NbdRequest[] requests = new NbdRequest[SLOTS];
+  private final long[] cookies = new long[SLOTS];
+  private final long[] sinceNanos = new long[SLOTS];
+  private final int[] payloadBytes = new int[SLOTS];
+  private final int[] free = IntStream.range(0, SLOTS).toArray();
+  private int freeCount = SLOTS;
+  private long bytes;
+  private long counter;
+
+  /** Returns whether the given request may be sent now without exceeding the limits. */
+  boolean hasRoomFor(NbdRequest request) {
+    return freeCount == SLOTS || (freeCount > 0 && bytes + request.payloadBytes() <= MAX_BYTES);
+  }
+
+  boolean isEmpty() {
+    return freeCount == SLOTS;
+  }
+
+  int size() {
+    return SLOTS - freeCount;
+  }
+
+  /** Adds a request and returns its cookie. There must be room for the request. */
+  long add(NbdRequest request, long nowNanos) {
+    int slot = free[--freeCount];
+    requests[slot] = request;
+    cookies[slot] = counter++ * SLOTS + slot;
+    sinceNanos[slot] = nowNanos;
+    payloadBytes[slot] = request.payloadBytes();
+    bytes += payloadBytes[slot];
+    return cookies[slot];
+  }
+
+  /**
+   * Returns the request that has the given cookie.
+   *
+   * @throws ProtocolViolation if there is no such request
+   */
+  NbdRequest find(long cookie) throws ProtocolViolation {
+    int slot = slot(cookie);
+    if (requests[slot] == null || cookies[slot] != cookie) {
+      throw new ProtocolViolation("received a reply to an unknown request");
+    }
+    return requests[slot];
+  }
+
+  /** Removes a request. */
+  void remove(long cookie) {
+    int slot = slot(cookie);
+    bytes -= payloadBytes[slot];
+    requests[slot] = null;
+    free[freeCount++] = slot;
+  }
+
+  /**
+   * Returns the time at which the oldest request was added, or {@code otherwise} if the table is
+   * empty.
+   */
+  long oldestNanos(long otherwise) {
+    long oldest = otherwise;
+    for (int slot = 0; slot < SLOTS; slot++) {
+      if (requests[slot] != null && sinceNanos[slot] - oldest < 0) {
+        oldest = sinceNanos[slot];
+      }
+    }
+    return oldest;
+  }
+
+  /** Removes all requests, and returns them in the order in which they were added. */
+  List<NbdRequest> removeAll() {
+    int[] taken =
+        IntStream.range(0, SLOTS)
+            .filter(slot -> requests[slot] != null)
+            .boxed()
+            .sorted(Comparator.comparingLong(slot -> cookies[slot]))
+            .mapToInt(slot -> slot)
+            .toArray();
+    List<NbdRequest> all = new ArrayList<>();
+    for (int slot : taken) {
+      all.add(requests[slot]);
+      remove(cookies[slot]);
+    }
+    return all;
+  }
+
+  private static int slot(long cookie) {
+    return (int) (cookie & (SLOTS - 1));
+  }
+}

@@ -1,0 +1,220 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.net.ProtocolViolation;
+import java.util.EnumSet;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * The properties of an export as negotiated with its server.
+ *
+ * @param sizeBytes the size that the server reports
+ * @param flags the transmission flags, {@code Nbd.FLAG_*}
+ * @param blockSizes the request size limits that this client observes. The minimum is at least 512
+ *     bytes, because mirrorctl does not use smaller units. The maximum is at most the payload size
+ *     that every NBD server accepts.
+ * @param structuredReplies whether replies arrive in chunks
+ * @param allocationContext the ID of {@code base:allocation}, if extents can be queried
+ * @param description the server's human-readable description; empty if there is none
+ * @param storage the storage ID, if the server identifies its clients; the ID stays the same as
+ *     long as the server has lost no data
+ * @param endsSessions whether the server terminates this client's abandoned {@linkplain SessionId
+ *     sessions} before it admits the next session
+ */
+record NegotiatedExport(
+    long sizeBytes,
+    int flags,
+    BlockSizes blockSizes,
+    boolean structuredReplies,
+    OptionalInt allocationContext,
+    String description,
+    Optional<UUID> storage,
+    boolean endsSessions) {
+
+  /** The largest minimum block size that the protocol allows. */
+  private static final int LARGEST_MINIMUM = 64 << 10;
+
+  /** The block sizes that apply if the server states none. */
+  static final BlockSizes DEFAULT_SIZES =
+      new BlockSizes(SectorRange.SECTOR_BYTES, 4096, Nbd.DEFAULT_MAX_PAYLOAD);
+
+  /**
+   * Returns whether the client can safely reset a connection. A reset is safe if the server gives
+   * two guarantees: it never executes the original of a request that has been resent, and it
+   * reports in the next session whether unflushed writes may have been lost.
+   */
+  boolean toleratesResets() {
+    return endsSessions && storage.isPresent();
+  }
+
+  /**
+   * Returns the block sizes that the client observes, given the unsigned values that the server
+   * states.
+   *
+   * @throws ProtocolViolation if the values are invalid
+   */
+  static BlockSizes sizesFor(int minimum, int preferred, int maximum) throws ProtocolViolation {
+    long largest = Integer.toUnsignedLong(maximum);
+    boolean sane =
+        Integer.bitCount(minimum) == 1
+            && minimum > 0
+            && minimum <= LARGEST_MINIMUM
+            && Integer.bitCount(preferred) == 1
+            && preferred >= minimum
+            && largest >= preferred;
+    if (!sane) {
+      throw new ProtocolViolation(
+          "impossible block sizes: minimum %s, preferred %s, maximum %d"
+              .formatted(
+                  Integer.toUnsignedString(minimum), Integer.toUnsignedString(preferred), largest));
+    }
+    int ourMinimum = Math.max(minimum, SectorRange.SECTOR_BYTES);
+    int ourMaximum = (int) Math.min(largest, Nbd.DEFAULT_MAX_PAYLOAD);
+    ourMaximum -= ourMaximum % ourMinimum;
+    if (ourMaximum == 0) {
+      throw new ProtocolViolation("a maximum request size of only " + largest + " bytes");
+    }
+    int ourPreferred = Math.min(Math.max(preferred, ourMinimum), Integer.highestOneBit(ourMaximum));
+    return new BlockSizes(ourMinimum, ourPreferred, ourMaximum);
+  }
+
+  /** Returns whether the server has set the given transmission flag. */
+  boolean has(int flag) {
+    return (flags & flag) != 0;
+  }
+
+  /** Returns the size of the export, rounded down to whole blocks. */
+  long usableBytes() {
+    return sizeBytes - sizeBytes % blockSizes.minimum();
+  }
+
+  /**
+   * Returns whether discarded ranges can be made to read as zeroes. The protocol does not define
+   * the contents of a trimmed range, so the client zeroes the range instead. Support for trim shows
+   * that the server can deallocate storage.
+   */
+  boolean discardsToZeroes() {
+    return has(Nbd.FLAG_SEND_TRIM) && has(Nbd.FLAG_SEND_WRITE_ZEROES);
+  }
+
+  /** Returns the features of a device on this export. */
+  Set<DeviceFeature> features(boolean readOnly) {
+    var features = EnumSet.noneOf(DeviceFeature.class);
+    if (readOnly || has(Nbd.FLAG_READ_ONLY)) {
+      features.add(DeviceFeature.READ_ONLY);
+    } else {
+      if (has(Nbd.FLAG_SEND_TRIM)) {
+        features.add(DeviceFeature.DISCARD);
+      }
+      if (discardsToZeroes()) {
+        features.add(DeviceFeature.DISCARD_ZEROES);
+      }
+      if (has(Nbd.FLAG_SEND_WRITE_ZEROES)) {
+        features.add(DeviceFeature.FAST_ZEROES);
+      }
+    }
+    if (has(Nbd.FLAG_CAN_MULTI_CONN)) {
+      features.add(DeviceFeature.SHARED_FLUSH);
+    }
+    return features;
+  }
+
+  /**
+   * Rejects an export that cannot be used as a disk.
+   *
+   * @throws DeviceException if the export is unusable; the message gives the reason but not the
+   *     export's name
+   */
+  void checkUsable(boolean readOnly) throws DeviceException {
+    if (sizeBytes < 0) {
+      throw new DeviceException(
+          IoFailure.NOT_SUPPORTED,
+          "the server reports an impossible export size of %s bytes"
+              .formatted(Long.toUnsignedString(sizeBytes)));
+    }
+    if (usableBytes() == 0) {
+      throw new DeviceException(
+          IoFailure.NOT_SUPPORTED,
+          "the export has %s bytes, less than one block of %d"
+              .formatted(Long.toUnsignedString(sizeBytes), blockSizes.minimum()));
+    }
+    if (!readOnly && has(Nbd.FLAG_READ_ONLY)) {
+      throw new DeviceException(
+          IoFailure.READ_ONLY,
+          "the export is read-only; make it writable on its server (if the array is a"
+              + " LUN, use mirrorctl target unmap)");
+    }
+    if (!readOnly && !has(Nbd.FLAG_SEND_FLUSH)) {
+      throw new DeviceException(
+          IoFailure.NOT_SUPPORTED,
+          "the server does not support flushes, so writes to it cannot be made durable");
+    }
+  }
+
+  /**
+   * Compares this export with the export that the server offers now. Returns the reason why an open
+   * device cannot continue with the new export, or empty if the two are compatible. Every
+   * capability on which this client relies must still be present. Additional capabilities are
+   * allowed.
+   */
+  Optional<String> incompatibilityWith(NegotiatedExport now) {
+    if (now.sizeBytes != sizeBytes) {
+      return Optional.of(
+          "the export has %s bytes now and had %s"
+              .formatted(Long.toUnsignedString(now.sizeBytes), Long.toUnsignedString(sizeBytes)));
+    }
+    if (!has(Nbd.FLAG_READ_ONLY) && now.has(Nbd.FLAG_READ_ONLY)) {
+      return Optional.of("the export is read-only now");
+    }
+    if (now.blockSizes.minimum() > blockSizes.minimum()
+        || now.blockSizes.maximum() < blockSizes.maximum()) {
+      return Optional.of(
+          "the export now accepts requests of %d to %d bytes, but previously accepted %d to %d"
+              .formatted(
+                  now.blockSizes.minimum(),
+                  now.blockSizes.maximum(),
+                  blockSizes.minimum(),
+                  blockSizes.maximum()));
+    }
+    if (allocationContext.isPresent() && now.allocationContext.isEmpty()) {
+      return Optional.of("the server no longer offers " + Nbd.CONTEXT_BASE_ALLOCATION);
+    }
+    if (storage.isPresent() && now.storage.isEmpty()) {
+      return Optional.of(
+          "the server no longer identifies its clients, so it cannot fence dead nodes");
+    }
+    for (Capability capability : Capability.values()) {
+      if (has(capability.flag) && !now.has(capability.flag)) {
+        return Optional.of("the server no longer offers " + capability.words);
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** The flags on which a client relies once the server has advertised them. */
+  private enum Capability {
+    FLUSH(Nbd.FLAG_SEND_FLUSH, "flush"),
+    FUA(Nbd.FLAG_SEND_FUA, "durable writes (FUA)"),
+    TRIM(Nbd.FLAG_SEND_TRIM, "trim"),
+    WRITE_ZEROES(Nbd.FLAG_SEND_WRITE_ZEROES, "write zeroes"),
+    FAST_ZERO(Nbd.FLAG_SEND_FAST_ZERO, "fast zeroes"),
+    MULTI_CONN(Nbd.FLAG_CAN_MULTI_CONN, "a flush for all connections (multi-conn)");
+
+    private final int flag;
+    private final String words;
+
+    Capability(int flag, String words) {
+      this.flag = flag;
+      this.words = words;
+    }
+  }
+}

@@ -1,0 +1,280 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.common.base.Ticker;
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.net.ProtocolViolation;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The pending requests of one connection: those waiting to be sent and those waiting for a reply.
+ *
+ * <p>Threading: thread-safe; no method blocks.
+ */
+final class PendingRequestTracker {
+  private final Ticker ticker;
+  private final Runnable wakeReader;
+  private final ReentrantLock lock = new ReentrantLock();
+
+  @GuardedBy("lock")
+  private final ArrayDeque<NbdRequest> queue = new ArrayDeque<>();
+
+  /** The number of requests that will be queued when their batch is submitted. */
+  @GuardedBy("lock")
+  private int announced;
+
+  /**
+   * The requests that were removed from the queue unsent, because {@link NbdRequest#mayBeSent}
+   * returned false.
+   */
+  private final Queue<NbdRequest> forbidden = new ConcurrentLinkedQueue<>();
+
+  @GuardedBy("lock")
+  private final InFlightRequestTable slots = new InFlightRequestTable();
+
+  /** Whether new requests are rejected while the pending requests are completed. */
+  @GuardedBy("lock")
+  private boolean finishing;
+
+  @GuardedBy("lock")
+  private boolean ended;
+
+  /**
+   * Whether the reader thread is waiting indefinitely, and must be woken to enforce the timeout of
+   * a new request.
+   */
+  @GuardedBy("lock")
+  private boolean readerSleeping;
+
+  /**
+   * Creates an empty set of requests.
+   *
+   * @param wakeReader wakes the reader thread so that it checks for timeouts; must not block
+   */
+  PendingRequestTracker(Ticker ticker, Runnable wakeReader) {
+    this.ticker = ticker;
+    this.wakeReader = wakeReader;
+  }
+
+  /**
+   * Queues a request. Returns false, and does nothing, if the connection no longer accepts
+   * requests.
+   */
+  boolean add(NbdRequest request) {
+    lock.lock();
+    try {
+      if (ended || finishing) {
+        return false;
+      }
+      request.startAttempt();
+      return queue.add(request);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Announces a request that will be added by {@link #addAnnounced}. Returns false if the
+   * connection no longer accepts requests.
+   */
+  boolean announce() {
+    lock.lock();
+    try {
+      boolean taken = !ended && !finishing;
+      announced += taken ? 1 : 0;
+      return taken;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Queues requests for which {@link #announce} was called. Returns false, and queues nothing, if
+   * the connection has ended in the meantime.
+   */
+  boolean addAnnounced(List<NbdRequest> all) {
+    lock.lock();
+    try {
+      announced -= all.size();
+      if (ended) {
+        return false;
+      }
+      all.forEach(NbdRequest::startAttempt);
+      return queue.addAll(all);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns whether {@link #next} would return a request now. */
+  boolean anyToSend() {
+    lock.lock();
+    try {
+      return sendable();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @GuardedBy("lock")
+  private boolean sendable() {
+    return !ended && !queue.isEmpty() && slots.hasRoomFor(queue.peek());
+  }
+
+  /**
+   * Moves the next request from the send queue to the requests in flight, and returns it. Returns
+   * null if the queue is empty or the in-flight limit has been reached. The caller must call {@link
+   * #completeForbidden} afterwards.
+   *
+   * @param stream notified of the request before any reply can be matched to it
+   */
+  RequestBatchWriter.Outgoing next(RequestBatchWriter stream, UnflushedWrites unflushed) {
+    lock.lock();
+    try {
+      NbdRequest request = null;
+      while (request == null && sendable()) {
+        boolean allowed = queue.peek().mayBeSent();
+        NbdRequest first = queue.remove();
+        if (allowed) {
+          request = first;
+        } else {
+          forbidden.add(first);
+        }
+      }
+      if (request == null) {
+        return null;
+      }
+      stream.announce(request);
+      request.aboutToBeSent(unflushed.beforeFlush());
+      long cookie = slots.add(request, ticker.read());
+      if (readerSleeping) {
+        readerSleeping = false;
+        wakeReader.run();
+      }
+      return new RequestBatchWriter.Outgoing(request, cookie);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Completes the requests that were not allowed to be sent. Must be called without holding a lock,
+   * because their callbacks may acquire other locks.
+   */
+  void completeForbidden() {
+    for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
+      next.withdrawn();
+    }
+  }
+
+  /**
+   * Returns the request in flight that has the given cookie; see {@link InFlightRequestTable#find}.
+   */
+  NbdRequest waiting(long cookie) throws ProtocolViolation {
+    lock.lock();
+    try {
+      return slots.find(cookie);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Records that a request has been answered.
+   *
+   * @param over false if the request must be sent once more; it then goes to the head of the queue,
+   *     because it has already waited
+   */
+  void answered(long cookie, NbdRequest request, boolean over) {
+    lock.lock();
+    try {
+      slots.remove(cookie);
+      if (!over) {
+        queue.addFirst(request);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns the number of unanswered requests, including announced requests. */
+  int size() {
+    lock.lock();
+    try {
+      return announced + queue.size() + slots.size();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns the time at which the oldest request in flight was sent, or {@code otherwise} if none
+   * is in flight.
+   */
+  long oldestNanos(long otherwise) {
+    lock.lock();
+    try {
+      return slots.oldestNanos(otherwise);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns whether the idle reader thread may wait indefinitely until it is woken. */
+  boolean readerMaySleep() {
+    lock.lock();
+    try {
+      readerSleeping = queue.isEmpty() && slots.isEmpty() && !finishing;
+      return readerSleeping;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Stops accepting requests. */
+  void finish() {
+    lock.lock();
+    try {
+      finishing = true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns whether new requests are rejected and all pending requests have been answered. */
+  boolean finished() {
+    lock.lock();
+    try {
+      return finishing && announced == 0 && queue.isEmpty() && slots.isEmpty();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Stops accepting new requests, and stops releasing queued requests for sending. */
+  void end() {
+    lock.lock();
+    try {
+      ended = true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Removes and returns the unanswered requests, oldest first. */
+  List<NbdRequest> removeAll() {
+    lock.lock();
+    try {
+      List<NbdRequest> all = new ArrayList<>(slots.removeAll());
+      all.addAll(queue);
+      queue.clear();
+      return all;
+    } finally {
+      lock.unlock();
+    }
+  }
+}

@@ -1,0 +1,63 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.net.ProtocolViolation;
+import java.util.TreeMap;
+
+/**
+ * Tracks which bytes of a read have been received, because the chunks of a structured reply may
+ * arrive in any order.
+ *
+ * <p>Memory use is bounded regardless of the input: a server may not leave more than {@link
+ * #MAX_PIECES} disjoint ranges at a time.
+ */
+final class ReadReplyChunkTracker {
+  /** The maximum number of disjoint ranges in one read. Real servers stay far below this limit. */
+  static final int MAX_PIECES = 4096;
+
+  private final long length;
+
+  /** Maps the start of each received range to its end. The ranges neither overlap nor touch. */
+  private final TreeMap<Long, Long> pieces = new TreeMap<>();
+
+  ReadReplyChunkTracker(long length) {
+    this.length = length;
+  }
+
+  /**
+   * Records a received range.
+   *
+   * @param start the offset from the first byte of the read
+   * @param size the length, at least one byte
+   * @throws ProtocolViolation if the range is outside the read or overlaps an earlier range
+   */
+  void add(long start, long size) throws ProtocolViolation {
+    if (start < 0 || size <= 0 || start > length || size > length - start) {
+      throw new ProtocolViolation(
+          "a chunk of %d bytes at %d in a read of %d bytes".formatted(size, start, length));
+    }
+    long end = start + size;
+    var before = pieces.floorEntry(start);
+    var after = pieces.ceilingEntry(start);
+    if ((before != null && before.getValue() > start) || (after != null && after.getKey() < end)) {
+      throw new ProtocolViolation("two chunks of one read overlap at byte " + start);
+    }
+    long mergedStart = start;
+    long mergedEnd = end;
+    if (before != null && before.getValue() == start) {
+      mergedStart = before.getKey();
+    }
+    if (after != null && after.getKey() == end) {
+      mergedEnd = after.getValue();
+      pieces.remove(after.getKey());
+    }
+    pieces.put(mergedStart, mergedEnd);
+    if (pieces.size() > MAX_PIECES) {
+      throw new ProtocolViolation("a read is answered in more than " + MAX_PIECES + " pieces");
+    }
+  }
+
+  /** Returns whether every byte has been received. */
+  boolean complete() {
+    return pieces.size() == 1 && pieces.firstKey() == 0 && pieces.firstEntry().getValue() == length;
+  }
+}

@@ -1,0 +1,564 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.client.NbdRequest.Failure;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The link between an NBD device and its server. The link maintains a session, reconnects when the
+ * session is lost, and decides whether the requests in flight are resent or fail.
+ *
+ * <p>If a session is lost while acknowledged writes are still unflushed, the server may have lost
+ * those writes. After such a possible data loss, every request fails with {@link
+ * IoFailure#VOLATILE_LOSS} until {@link #acknowledgeLoss} is called. On a shared device, every lost
+ * session counts as a possible data loss, because other nodes have written too. Some servers, such
+ * as the mirrorctl disk server, report a storage ID; an unchanged ID proves that no data was lost.
+ * If no writes can have been lost, requests wait for the next session and are resent, which is safe
+ * for every request type. When the retry limit expires, the waiting requests fail and new requests
+ * fail immediately, but the link keeps trying to reconnect.
+ *
+ * <p>A new session accepts requests only after the identity of its disk has been {@linkplain
+ * DiskIdentityCheck checked}. An outage ends only when that check has passed.
+ *
+ * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper,
+ * waits for a session to end and opens the next session. The monitor guards all state. The monitor
+ * is not held across blocking operations or while calling into sessions.
+ */
+final class ReconnectingServerLink {
+  private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
+
+  private static final Failure CLOSED = new Failure(IoFailure.CLOSED, "the device is closed");
+
+  private static final Failure ABANDONED =
+      new Failure(IoFailure.GONE, "this node cannot reach the server, but another node can");
+
+  private static final Failure LOSS =
+      new Failure(
+          IoFailure.VOLATILE_LOSS,
+          "the connection was lost after the server had acknowledged writes that were"
+              + " not flushed; it may have lost them");
+
+  private static final Failure SHARED_LOSS =
+      new Failure(
+          IoFailure.VOLATILE_LOSS,
+          "the connection was lost; the server may have lost writes, of this node or of others");
+
+  private static final Failure STORAGE_LOSS =
+      new Failure(
+          IoFailure.VOLATILE_LOSS,
+          "the server's host was restarted; it may have lost writes that were not flushed");
+
+  private final ClientSession.Setup setup;
+  private final UnflushedWrites unflushed;
+  private final Env env;
+  private final String name;
+
+  private final NegotiatedExport export;
+
+  private final DiskIdentityCheck disk;
+
+  /** The session that accepts requests; null while there is no session or it must not be used. */
+  private volatile ClientSession open;
+
+  /** The current session, whether or not it may be used; null between sessions. */
+  @GuardedBy("this")
+  private ClientSession session;
+
+  /** The last session that was able to accept requests. */
+  @GuardedBy("this")
+  private Optional<LostSession> latest;
+
+  /**
+   * The requests that are waiting for a session. The monitor guards them, but is never held while
+   * their failures are reported.
+   */
+  private final ReconnectWaitQueue parked = new ReconnectWaitQueue();
+
+  /**
+   * The reason why the server may have lost writes; null if no data loss is suspected or {@link
+   * #acknowledgeLoss} has cleared it.
+   */
+  @GuardedBy("this")
+  private Failure loss;
+
+  /** The storage ID of the last session's server, if that server reports one. */
+  @GuardedBy("this")
+  private Optional<UUID> storage;
+
+  @GuardedBy("this")
+  private final ServerOutageState outage;
+
+  @GuardedBy("this")
+  private final InDoubtWrites doubt;
+
+  @GuardedBy("this")
+  private long reconnects;
+
+  @GuardedBy("this")
+  private boolean closing;
+
+  /** The failure reported for requests once the link is closing. */
+  @GuardedBy("this")
+  private Failure closed = CLOSED;
+
+  /** The keeper thread while it is trying to connect and may be interrupted; otherwise null. */
+  @GuardedBy("this")
+  private Thread connecting;
+
+  @GuardedBy("this")
+  private boolean keeperEnded;
+
+  private ReconnectingServerLink(ClientSession.Setup setup, ClientSession first) {
+    this.setup = setup;
+    this.unflushed = setup.unflushed();
+    this.env = setup.env();
+    this.name = setup.uri().toString();
+    this.export = first.export();
+    this.disk = new DiskIdentityCheck(setup, export);
+
+    this.doubt = new InDoubtWrites(env.ticker());
+    this.outage = new ServerOutageState(env.ticker(), setup.config().retryLimit());
+    this.session = first;
+    this.latest = first.asLost();
+    this.storage = export.storage();
+    this.open = first;
+  }
+
+  /** Makes the first connection, which is not retried. */
+  static ReconnectingServerLink open(ClientSession.Setup setup) throws IOException {
+    if (setup.uri().tls()) {
+      // The first use of TLS in a process is slow, so TLS is initialized before the connect timeout
+      // starts.
+      setup.config().tls().check();
+    }
+    var first = ClientSession.open(setup, Optional.empty(), setup.connectDeadline());
+    var link = new ReconnectingServerLink(setup, first);
+    try {
+      setup.env().io().execute(() -> link.runKeeper(first));
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      var why =
+          new IOException(
+              "cannot start a thread to maintain the connection: " + noThread, noThread);
+      first.abort(why);
+      throw why;
+    }
+    return link;
+  }
+
+  /**
+   * Returns the export that the first session negotiated. Every later session is compatible with
+   * that export.
+   */
+  NegotiatedExport export() {
+    return export;
+  }
+
+  // ---- for the device ----------------------------------------------------------------------
+
+  /** Submits a request, and guarantees that it eventually completes or fails. */
+  void submit(NbdRequest request) {
+    while (true) {
+      ClientSession now = open;
+      if (now != null && now.submit(request)) {
+        return;
+      }
+      Failure refusal;
+      synchronized (this) {
+        refusal = closing ? closed : loss != null ? loss : outage.failure();
+        if (refusal == null && (open == now || open == null)) {
+          // Either there is no session, or the keeper has not yet noticed that the session has
+          // ended.
+          parked.add(request);
+          return;
+        }
+      }
+      if (refusal != null) {
+        request.fail(refusal);
+        return;
+      }
+    }
+  }
+
+  /**
+   * Submits a request like {@link #submit(NbdRequest)}, but the request starts only when its batch
+   * is submitted.
+   *
+   * @return false if the request would have to wait for a session, in which case nothing was done
+   */
+  boolean submit(NbdRequest request, Batch with) {
+    ClientSession now = open;
+    return now != null && now.submit(request, with, this::submit);
+  }
+
+  /** Throws an exception if the device is closed. */
+  synchronized void checkOpen(String device) throws DeviceException {
+    if (closing) {
+      throw new DeviceException(IoFailure.CLOSED, device + ": " + CLOSED.text());
+    }
+  }
+
+  /**
+   * Withdraws a request that has not been sent to any server. Returns false if the request can no
+   * longer be withdrawn.
+   */
+  synchronized boolean withdraw(NbdRequest request) {
+    return parked.withdraw(request);
+  }
+
+  /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#acknowledgeLoss}. */
+  synchronized void acknowledgeLoss() {
+    if (loss != null) {
+      // No request has been served since the data loss was suspected, so only the writes that may
+      // have been lost are forgotten.
+      unflushed.forget();
+      loss = null;
+      admit();
+    }
+  }
+
+  /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#isInDoubt}. */
+  synchronized boolean isInDoubt() {
+    return doubt.exists(closing);
+  }
+
+  /** See {@link io.mirrorctl.core.block.VolatileCacheDevice#cancelRetryExtension}. */
+  synchronized void hurry() {
+    outage.extend(Duration.ZERO);
+    notifyAll();
+  }
+
+  /** See {@link LostSessionRecovery#lost}. */
+  synchronized Optional<LostSession> lostSession() {
+    return session == null && !closing ? latest : Optional.empty();
+  }
+
+  /**
+   * Fails all requests permanently, and returns true. Does nothing and returns false if a session
+   * newer than {@code cut} may have resent the requests.
+   */
+  boolean abandon(LostSession cut) {
+    synchronized (this) {
+      if (!lostSession().equals(Optional.of(cut))) {
+        return false;
+      }
+      closed = ABANDONED;
+      beginClosing();
+    }
+    parked.reportFailures();
+    return true;
+  }
+
+  DiskIdentityCheck disk() {
+    return disk;
+  }
+
+  /** Returns the storage ID of the last session's server, which is known to be the right server. */
+  Optional<UUID> storage() {
+    synchronized (this) {
+      return storage;
+    }
+  }
+
+  /** Aborts the current session, if there is one. */
+  void abortSession(DeviceException why) {
+    currentSession().ifPresent(now -> now.abort(why));
+  }
+
+  private synchronized Optional<ClientSession> currentSession() {
+    return Optional.ofNullable(session);
+  }
+
+  synchronized NbdStatus status() {
+    NbdStatus.Connection connection =
+        closing
+            ? NbdStatus.Connection.CLOSED
+            : session != null
+                ? NbdStatus.Connection.CONNECTED
+                : outage.failure() != null
+                    ? NbdStatus.Connection.GONE
+                    : NbdStatus.Connection.RECONNECTING;
+    String text = session != null ? "" : outage.describe();
+    return new NbdStatus(connection, text, loss != null, reconnects);
+  }
+
+  /**
+   * Closes the link. Requests that were submitted to the session are allowed to complete, and the
+   * others fail. The method then disconnects, and returns once all threads have ended. An interrupt
+   * stops the wait for the server.
+   *
+   * @param goodbye the cookie to send with the disconnect request
+   */
+  void close(long goodbye) {
+    ClientSession last;
+    synchronized (this) {
+      last = session;
+      beginClosing();
+    }
+    parked.reportFailures();
+    if (last != null) {
+      last.finish(goodbye);
+    }
+    awaitKeeper(last);
+  }
+
+  @GuardedBy("this")
+  private void beginClosing() {
+    closing = true;
+    admit();
+    parked.fail(closed);
+    if (connecting != null) {
+      connecting.interrupt();
+    }
+    notifyAll();
+  }
+
+  private synchronized void awaitKeeper(ClientSession last) {
+    boolean interrupted = false;
+    while (!keeperEnded) {
+      try {
+        wait();
+      } catch (InterruptedException e) {
+        interrupted = true;
+        if (last != null) {
+          last.abort(new DeviceException(IoFailure.CLOSED, "interrupted while closing the device"));
+        }
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  // ---- the keeper --------------------------------------------------------------------------
+
+  private void runKeeper(ClientSession first) {
+    Thread thread = Thread.currentThread();
+    String idleName = thread.getName();
+    thread.setName("nbd-keeper " + name);
+    var backoff = new ReconnectDelay(env.random());
+    try {
+      ClientSession present = first;
+      while (present != null) {
+        long since = env.ticker().read();
+        present.awaitEnd();
+        backoff.ended(env.ticker().read() - since, present.answeredAny());
+        boolean last = !handleSessionEnd(present, present == first);
+        parked.reportFailures();
+        present = last ? null : reconnect(backoff);
+      }
+    } finally {
+      thread.setName(idleName);
+      synchronized (this) {
+        closing = true;
+        admit();
+        parked.fail(CLOSED);
+      }
+      parked.reportFailures();
+      keeperEnds();
+    }
+  }
+
+  private synchronized void keeperEnds() {
+    keeperEnded = true;
+    notifyAll();
+  }
+
+  /**
+   * Decides whether the requests of an ended session are resent or fail. Returns false if the link
+   * is closing.
+   */
+  private synchronized boolean handleSessionEnd(ClientSession ended, boolean first) {
+    session = null;
+    admit();
+    List<NbdRequest> left = ended.orphans();
+    boolean ofUse = first || ended.answeredAny() || left.isEmpty();
+    outage.sessionEnded(ofUse, left, ended.reason());
+    if (ofUse) {
+      outage.extend(ended.timeLeft());
+    }
+    boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
+    // A mirrorctl server terminates the old session before it accepts the next one.
+    doubt.sessionEnded(
+        cutOff && storage.isEmpty() && left.stream().anyMatch(NbdRequest::mayChange));
+    parked.addFirst(left);
+    if (closing) {
+      parked.fail(CLOSED);
+      return false;
+    }
+    log(Level.WARNING, "connection lost; requests in flight: " + left.size());
+    if (storage.isEmpty() && setup.config().node().isPresent()) {
+      lost(SHARED_LOSS.withCause(ended.reason()));
+    } else if (storage.isEmpty() && unflushed.exist()) {
+      lost(LOSS.withCause(ended.reason()));
+    } // In all other cases, the next session will reveal whether the server has lost writes.
+    var _ = failIfRetryLimitExpired();
+    return true;
+  }
+
+  /** Reconnects to the server. Returns the new session, or null if the device was closed first. */
+  private ClientSession reconnect(ReconnectDelay backoff) {
+    while (pause(backoff.pauseNanos())) {
+      Deadline full = setup.connectDeadline();
+      Deadline deadline = full.orEarlier(retryDeadline(full));
+      try {
+        disk.probe(deadline);
+        ClientSession next = ClientSession.open(setup, Optional.of(export), deadline);
+        disk.check(next, deadline);
+        if (install(next)) {
+          return next;
+        }
+      } catch (IOException e) {
+        backoff.failed();
+        attemptFailed(e, deadline.equals(full));
+      } catch (RuntimeException | OutOfMemoryError e) {
+        // Threads or memory are exhausted, or there is a bug. Treat this as a failed attempt, so
+        // that the array member does not hang.
+        backoff.failed();
+        attemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
+      }
+    }
+    return null;
+  }
+
+  /**
+   * Waits before a connection attempt, and fails waiting requests when the retry limit expires.
+   * Returns false if the link is closing.
+   */
+  private boolean pause(long nanos) {
+    long until = env.ticker().read() + nanos;
+    while (true) {
+      parked.reportFailures();
+      synchronized (this) {
+        if (closing) {
+          return false;
+        }
+        if (failIfRetryLimitExpired()) {
+          continue;
+        }
+        long now = env.ticker().read();
+        long left = until - now;
+        if (left <= 0) {
+          connecting = Thread.currentThread();
+          return true;
+        }
+        if (outage.failure() == null) {
+          left = Math.min(left, outage.deadline().atNanos() - now);
+        }
+        try {
+          TimeUnit.NANOSECONDS.timedWait(this, left);
+        } catch (InterruptedException e) {
+          // Ignore the interrupt. The link owns this thread and stops it through the closing flag.
+        }
+      }
+    }
+  }
+
+  /**
+   * Returns the time at which the waiting requests must fail. Returns {@code withoutLimit} if the
+   * link is already failing all new requests.
+   */
+  private synchronized Deadline retryDeadline(Deadline withoutLimit) {
+    return outage.failure() != null ? withoutLimit : outage.deadline();
+  }
+
+  @GuardedBy("this")
+  private void connectingIsOver() {
+    connecting = null;
+    // A late interrupt must not affect the next operation.
+    var _ = Thread.interrupted();
+  }
+
+  private void attemptFailed(IOException e, boolean hadFullTime) {
+    synchronized (this) {
+      connectingIsOver();
+      boolean news = outage.attemptFailed(e, hadFullTime);
+      log(news ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
+      if (e instanceof ClientSession.IncompatibleException && outage.failure() == null) {
+        outage.failWith(new Failure(IoFailure.GONE, ServerOutageState.describe(e), e));
+        parked.fail(outage.failure());
+      }
+      var _ = failIfRetryLimitExpired();
+    }
+    parked.reportFailures();
+  }
+
+  /** Starts using a session. Returns false if the server must first fence another node. */
+  private boolean install(ClientSession next) {
+    List<NbdRequest> waiting;
+    boolean unwanted;
+    synchronized (this) {
+      connectingIsOver();
+      setup.owed().markDelivered(next.refused());
+      if (setup.owed().any() && !closing) {
+        // After this session sent the server its list of nodes to fence, another node was added to
+        // the list.
+        next.abort(new DeviceException(IoFailure.CLOSED, "not used"));
+        return false;
+      }
+      session = next;
+      latest = next.asLost();
+      Optional<UUID> now = next.export().storage();
+      if (!storage.equals(now)) {
+        storage = now;
+        lost(STORAGE_LOSS);
+      }
+      admit();
+      waiting = parked.takeAll();
+      outage.connected();
+      doubt.connected();
+      reconnects++;
+      unwanted = closing;
+    }
+    parked.reportFailures();
+    LOG.log(Level.INFO, () -> name + ": connected again");
+    waiting.forEach(this::submit);
+    if (unwanted) {
+      next.finish(0);
+    }
+    return true;
+  }
+
+  /** Fails the waiting requests if the retry limit has just expired, and returns whether it has. */
+  @GuardedBy("this")
+  private boolean failIfRetryLimitExpired() {
+    boolean late = outage.expireIfDue();
+    if (late) {
+      log(Level.WARNING, "the retry limit has expired; requests that fail: " + parked.size());
+      parked.fail(outage.failure());
+    }
+    return late;
+  }
+
+  @GuardedBy("this")
+  private void lost(Failure why) {
+    loss = why;
+    parked.fail(why);
+  }
+
+  /**
+   * Lets requests through to the session, unless there is no session, the link is closing, or a
+   * possible data loss has not been acknowledged.
+   */
+  @GuardedBy("this")
+  private void admit() {
+    open = closing || loss != null ? null : session;
+  }
+
+  @GuardedBy("this")
+  private void log(Level level, String what) {
+    LOG.log(level, "{0}: {1}: {2}", name, what, outage.describe());
+  }
+}

@@ -1,0 +1,133 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.nbd.Nbd;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.function.Supplier;
+
+/**
+ * An encoder that writes requests to a socket in batches. Headers, small payloads and heap payloads
+ * are copied into one buffer, and large direct payloads are sent without copying.
+ *
+ * <p>Threading: the owner ensures that one thread at a time uses the stream. Any thread may call
+ * {@link #sending}.
+ */
+final class RequestBatchWriter {
+  private static final int STAGING_BYTES = 128 << 10;
+
+  /**
+   * The payload size below which copying is faster than an additional buffer in a gathering write.
+   */
+  private static final int COPY_BYTES = 16 << 10;
+
+  private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
+
+  /** A request about to be sent, with its cookie. */
+  record Outgoing(NbdRequest request, long cookie) {}
+
+  private final ByteBuffer staging = ByteBuffer.allocateDirect(STAGING_BYTES).limit(0);
+  private final ByteBuffer[] parts = {staging, NOTHING};
+
+  /** The unsent remainder of the current request's payload. */
+  private ByteBuffer payload = NOTHING;
+
+  private volatile NbdRequest sending;
+
+  /**
+   * Whether the socket has buffered bytes that only the next call to its write method will send.
+   */
+  private boolean kept;
+
+  /** The outcome of {@link #send}. */
+  enum Result {
+    /** All pending data has been written to the socket. */
+    ALL_SENT,
+    /** The socket's send buffer is full. */
+    BLOCKED,
+    /** More data may be pending, but {@link #send} has reached its maximum number of iterations. */
+    MORE
+  }
+
+  /**
+   * Sends requests until none is left, the socket's send buffer is full, or {@code rounds}
+   * iterations have run.
+   *
+   * @param next supplies the next request, or null if there is none
+   */
+  Result send(ClientSocket socket, Supplier<Outgoing> next, int rounds) throws IOException {
+    for (int round = 0; round < rounds; round++) {
+      if (!staging.hasRemaining() && !payloadGoesDirectly()) {
+        fill(next);
+      }
+      parts[1] = payloadGoesDirectly() ? payload : NOTHING;
+      if (!kept && !staging.hasRemaining() && !parts[1].hasRemaining()) {
+        return Result.ALL_SENT;
+      }
+      kept = !socket.write(parts);
+      if (kept) {
+        return Result.BLOCKED;
+      }
+      if (!payload.hasRemaining()) {
+        sending = null;
+      }
+    }
+    return Result.MORE;
+  }
+
+  /** Records which request is sent next, before any reply can be matched to it. */
+  void announce(NbdRequest request) {
+    sending = request;
+  }
+
+  /**
+   * Returns the request whose payload is still being sent from the caller's buffer, or null if
+   * there is none.
+   */
+  NbdRequest sending() {
+    return sending;
+  }
+
+  /** Sends a disconnect request, unless another request is only partly sent. */
+  void disconnect(ClientSocket socket, long cookie) throws IOException {
+    if (!staging.hasRemaining() && !payload.hasRemaining()) {
+      staging.clear();
+      staging.putInt(Nbd.REQUEST_MAGIC).putShort((short) 0).putShort((short) Nbd.CMD_DISC);
+      staging.putLong(cookie).putLong(0).putInt(0).flip();
+      socket.write(new ByteBuffer[] {staging});
+    }
+  }
+
+  private boolean payloadGoesDirectly() {
+    return payload.hasRemaining() && payload.isDirect() && payload.remaining() > COPY_BYTES;
+  }
+
+  private void fill(Supplier<Outgoing> next) {
+    staging.clear();
+    while (true) {
+      if (payload.hasRemaining()) {
+        if (payloadGoesDirectly()) {
+          break;
+        }
+        int n = Math.min(payload.remaining(), staging.remaining());
+        staging.put(payload.slice(payload.position(), n));
+        payload.position(payload.position() + n);
+        if (payload.hasRemaining()) {
+          break;
+        }
+        sending = null;
+      }
+      Outgoing outgoing = staging.remaining() < Nbd.REQUEST_BYTES ? null : next.get();
+      if (outgoing == null) {
+        break;
+      }
+      outgoing.request().putHeader(staging, outgoing.cookie());
+      ByteBuffer bytes = outgoing.request().payload();
+      if (bytes == null) {
+        sending = null;
+      } else {
+        payload = bytes;
+      }
+    }
+    staging.flip();
+  }
+}

@@ -1,0 +1,137 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.nbd.client.NbdRequest.Failure;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+
+/**
+ * The state of a period in which a server is unusable: when it began, the last error, and whether
+ * the waiting requests have been failed.
+ *
+ * <p>A server that accepts connections but replies to nothing is also unusable, so an outage may
+ * span several sessions.
+ *
+ * <p>Threading: not thread-safe; guarded by its owner's lock.
+ */
+final class ServerOutageState {
+  private final Ticker ticker;
+  private final Duration limit;
+
+  private long sinceNanos;
+  private Duration extension = Duration.ZERO;
+  private IOException lastError;
+  private Failure failure;
+
+  /**
+   * Creates the outage state of a link.
+   *
+   * @param limit how long requests wait before they fail
+   */
+  ServerOutageState(Ticker ticker, Duration limit) {
+    this.ticker = ticker;
+    this.limit = limit;
+  }
+
+  /**
+   * Records that a session has ended.
+   *
+   * @param ofUse whether the session worked; if so, a new outage begins, and otherwise the previous
+   *     outage continues
+   * @param left the session's unanswered requests
+   */
+  void sessionEnded(boolean ofUse, List<NbdRequest> left, IOException why) {
+    lastError = why;
+    long now = ticker.read();
+    if (ofUse) {
+      sinceNanos = now;
+      extension = Duration.ZERO;
+    }
+    for (NbdRequest request : left) {
+      request.lost(now);
+      // If a request has been pending in several broken sessions, the outage counts from the end of
+      // the first of those sessions.
+      if (request.lostAtNanos() - sinceNanos < 0) {
+        sinceNanos = request.lostAtNanos();
+      }
+    }
+  }
+
+  /**
+   * Extends the time that requests wait during this outage. Detecting an unresponsive host early
+   * must not shorten the time that the host has to recover.
+   */
+  void extend(Duration by) {
+    extension = by;
+  }
+
+  /**
+   * Records a failed connection attempt.
+   *
+   * @param hadFullTime false if the retry limit shortened the attempt, so that a timeout says
+   *     nothing about the server
+   * @return whether the error differs from the previous error
+   */
+  boolean attemptFailed(IOException why, boolean hadFullTime) {
+    boolean news = !describe(why).equals(describe(lastError));
+    if (hadFullTime || DeviceException.kindOf(why) != IoFailure.TIMEOUT) {
+      lastError = why;
+    }
+    return news;
+  }
+
+  /** Records that a new session has been established, although it may yet prove unusable. */
+  void connected() {
+    failure = null;
+  }
+
+  /** Returns the failure to report for requests, or null while requests still wait. */
+  Failure failure() {
+    return failure;
+  }
+
+  /**
+   * Returns true once the retry limit has expired, but only the first time since {@link
+   * #connected}.
+   */
+  boolean expireIfDue() {
+    if (failure != null || !deadline().over()) {
+      return false;
+    }
+    boolean silent = DeviceException.kindOf(lastError) == IoFailure.TIMEOUT;
+    failure =
+        new Failure(
+            silent ? IoFailure.TIMEOUT : IoFailure.GONE,
+            "no working connection for %.1f s: %s"
+                .formatted(limit.plus(extension).toMillis() / 1e3, describe(lastError)),
+            lastError);
+    return true;
+  }
+
+  /** Makes requests fail from now on, because waiting is pointless. */
+  void failWith(Failure why) {
+    failure = why;
+  }
+
+  /** Returns the time at which the waiting requests will fail. */
+  Deadline deadline() {
+    return new Deadline(ticker, sinceNanos + limit.plus(extension).toNanos());
+  }
+
+  /** Returns a description of the last error. */
+  String describe() {
+    return lastError == null ? "" : describe(lastError);
+  }
+
+  /** Returns a human-readable description of an error. */
+  static String describe(IOException e) {
+    if (e instanceof ProtocolViolation) {
+      return "the server violated the NBD protocol: " + e.getMessage();
+    }
+    return e.getMessage() == null ? e.getClass().getSimpleName() : e.getMessage();
+  }
+}

@@ -1,0 +1,86 @@
+package io.mirrorctl.nbd.server;
+
+import java.lang.foreign.MemorySegment;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Finds the parts of a read that need not be sent because they are zero.
+ *
+ * <p>Scanning the data is cheap: a page of real data usually differs in its first word, and a page
+ * of zeroes is compared at memory speed. A scan also finds more zeroes than the device's allocation
+ * map, which would cost an extra call.
+ */
+final class ZeroRangeScanner {
+  private static final int PAGE = 4096;
+
+  /**
+   * The minimum length of a run of zeroes that is sent as a hole between data. For a shorter run,
+   * the extra reply chunks cost more than the omitted bytes save.
+   */
+  private static final int MIN_HOLE_BYTES = 16 << 10;
+
+  /**
+   * The maximum number of data and zero runs in one reply. The client has to reassemble the runs.
+   */
+  static final int MAX_RUNS = 64;
+
+  private static final MemorySegment ZEROES =
+      MemorySegment.ofBuffer(ByteBuffer.allocateDirect(PAGE));
+
+  private ZeroRangeScanner() {}
+
+  /**
+   * Splits the buffer, from position 0 to its limit, into consecutive runs of data and of zeroes.
+   */
+  static List<Reply.Run> of(ByteBuffer data) {
+    MemorySegment segment = MemorySegment.ofBuffer(data);
+    int length = data.limit();
+    List<Reply.Run> runs = List.of();
+    int dataFrom = 0;
+    int at = 0;
+    while (at < length) {
+      int zero = zeroLength(segment, data, at);
+      boolean worthIt = zero >= MIN_HOLE_BYTES || zero == length;
+      if (worthIt && runs.size() < MAX_RUNS - 2) {
+        if (runs.isEmpty()) {
+          runs = new ArrayList<>();
+        }
+        if (at > dataFrom) {
+          runs.add(new Reply.Run(dataFrom, at - dataFrom, false));
+        }
+        runs.add(new Reply.Run(at, zero, true));
+        dataFrom = at + zero;
+      }
+      at += Math.max(zero, PAGE);
+    }
+    if (runs.isEmpty()) {
+      return List.of(new Reply.Run(0, length, false));
+    }
+    if (dataFrom < length) {
+      runs.add(new Reply.Run(dataFrom, length - dataFrom, false));
+    }
+    return runs;
+  }
+
+  /**
+   * Returns the number of zero bytes starting at {@code at}, in whole pages or up to the end of the
+   * data.
+   */
+  private static int zeroLength(MemorySegment segment, ByteBuffer data, int at) {
+    int length = data.limit();
+    int end = at;
+    while (end < length) {
+      int step = Math.min(PAGE, length - end);
+      if (step >= Long.BYTES && data.getLong(end) != 0) {
+        break;
+      }
+      if (MemorySegment.mismatch(segment, end, end + step, ZEROES, 0, step) >= 0) {
+        break;
+      }
+      end += step;
+    }
+    return end - at;
+  }
+}

@@ -1,0 +1,502 @@
+package io.mirrorctl.net;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.AioEngine;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.channels.CancelledKeyException;
+import java.nio.channels.ClosedChannelException;
+import java.nio.channels.ClosedSelectorException;
+import java.nio.channels.SelectionKey;
+import java.nio.channels.Selector;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A reader that serves many busy connections, each of which sends one request at a time. The
+ * requests that have arrived on all these connections are started together in one {@link Batch}.
+ * The reader never blocks for a connection; a connection that needs to block continues on its own
+ * threads.
+ *
+ * <p>One thread reads at a time. If a disk blocks that thread during a submission, the watchdog's
+ * periodic {@code check} wakes another thread. Because a disk can block a whole batch, requests to
+ * different devices are never started together.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class MultiConnectionReader
+    implements ConnectionThreads.Worker<Batch>, ConnectionWatchdog.Watched, Closeable {
+  private static final System.Logger LOG = System.getLogger(MultiConnectionReader.class.getName());
+
+  private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
+
+  /**
+   * The number of busy connections per processor up to which dedicated threads are faster than the
+   * shared reader.
+   */
+  private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
+
+  /**
+   * The duration above which a submission counts as blocked. Submitting to a disk normally takes
+   * microseconds, but on a busy host the caller may also wait several milliseconds for a processor.
+   */
+  private static final long BLOCKED_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+
+  /** How long new requests may wait while the reader waits for completions. */
+  private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
+
+  /**
+   * The interval at which other threads deliver the completions of a thread that is blocked by a
+   * disk.
+   */
+  private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+
+  /**
+   * The period after a blocked submission during which the reading thread hands reading over to
+   * another thread before each submission.
+   */
+  private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /** A connection that this reader serves. */
+  interface Guest {
+    /**
+     * Starts the request that has already arrived, if any. Returns false if the connection must
+     * continue on its own thread.
+     */
+    boolean beginNext(Batch batch);
+
+    /** Continues reading on the connection's own thread. Must not block. */
+    void readAlone();
+  }
+
+  private enum State {
+    /** The connection's own thread reads. */
+    AWAY,
+    /** No thread reads until data arrives. */
+    WAITING,
+    /** A thread of the shared reader is reading. */
+    READING,
+    /**
+     * A thread of the shared reader is reading, and the connection's own thread takes over
+     * afterwards.
+     */
+    RECALLED
+  }
+
+  private final Selector selector;
+  private final ConnectionWatchdog watch;
+  private final Ticker ticker;
+  private final ConnectionThreads<Batch> pool;
+  private final int threshold;
+  private final IoBatchCache batches = new IoBatchCache();
+
+  /**
+   * A submitted batch with completions that have not been delivered yet. The next reading thread
+   * delivers the completions. If no thread reads next, the thread that stored the batch here
+   * delivers them.
+   */
+  private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
+
+  /** The connections whose peers may have disconnected. */
+  private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
+
+  /**
+   * The connections on which data has arrived. For fairness, all these connections are read before
+   * the selector runs again. Used by the reading thread.
+   */
+  private final List<Registration> ready = new ArrayList<>();
+
+  /**
+   * The device whose requests are in the current batch; null before the first request. Used by the
+   * reading thread.
+   */
+  private @Nullable BlockDevice reading;
+
+  /**
+   * The time at which completions were last delivered for blocked threads. Used by the watchdog.
+   */
+  private long helped;
+
+  /**
+   * The ticker time at which a disk last blocked the submitting thread. The disk is likely to block
+   * it again.
+   */
+  private volatile long lastBlockedNanos;
+
+  private final AtomicBoolean closed = new AtomicBoolean();
+
+  private final AtomicInteger guests = new AtomicInteger();
+  private final BusyConnectionCounter busy = new BusyConnectionCounter();
+
+  /**
+   * Creates a shared reader.
+   *
+   * @param connections the maximum number of connections
+   * @param many the number of busy connections at which this reader takes over
+   */
+  public MultiConnectionReader(Env env, ConnectionWatchdog watch, int connections, int many)
+      throws IOException {
+    this.watch = watch;
+    this.ticker = env.ticker();
+    this.lastBlockedNanos = ticker.read() - CAUTION_NANOS;
+    this.threshold = many;
+    this.selector = Selector.open();
+    // Each blocked thread holds the request of a different connection.
+    this.pool =
+        new ConnectionThreads<>(
+            this, "shared reader", env.io(), connections + 1, new Quota(connections));
+    watch.add(this);
+  }
+
+  /** Returns the number of busy connections at which a shared reader is faster on this host. */
+  public static int defaultThreshold() {
+    return 1 + DEDICATED_CONNECTIONS_PER_CPU * PROCESSORS;
+  }
+
+  /** Returns the number of connections that this reader currently serves. */
+  public int guests() {
+    return guests.get();
+  }
+
+  /**
+   * Makes the calling thread the first thread of this reader, and runs until this reader is closed.
+   */
+  public void run() {
+    pool.lead();
+  }
+
+  /** Returns the group for connections to the given device. */
+  public Group of(BlockDevice device) {
+    return new Group(device);
+  }
+
+  /** A group of connections whose requests may be started together. */
+  public final class Group {
+    private final BlockDevice device;
+
+    private Group(BlockDevice device) {
+      this.device = device;
+    }
+
+    /** Registers a connection, which initially reads on its own thread. */
+    Registration register(Guest guest, PeerSocket line) {
+      return new Registration(guest, line, device);
+    }
+  }
+
+  /** The state that this reader keeps for a connection. */
+  final class Registration {
+    private final Guest guest;
+    private final PeerSocket line;
+    private final BlockDevice device;
+    private final AtomicReference<State> state = new AtomicReference<>(State.AWAY);
+
+    /**
+     * The connection's key in the selector. Only the connection's own reading thread writes this
+     * field.
+     */
+    private volatile @Nullable SelectionKey key;
+
+    /**
+     * The interval in which the {@link BusyConnectionCounter} last counted this connection. Used by
+     * the reading thread.
+     */
+    private int counted;
+
+    private Registration(Guest guest, PeerSocket line, BlockDevice device) {
+      this.guest = guest;
+      this.line = line;
+      this.device = device;
+    }
+
+    /**
+     * Records a request of the connection, and returns whether enough connections are busy for the
+     * shared reader to be faster.
+     */
+    boolean isOneOfMany() {
+      counted = busy.count(counted);
+      return busy.size() >= threshold && !closed.get();
+    }
+
+    /**
+     * Returns whether so few connections are busy that each connection and its client can have a
+     * processor of their own.
+     */
+    boolean isOneOfFew() {
+      return 2 * busy.size() <= PROCESSORS;
+    }
+
+    /** Makes the shared reader serve the connection, until {@link Guest#readAlone} is called. */
+    void take() {
+      guests.incrementAndGet();
+      state.set(State.WAITING);
+      try {
+        SelectionKey known = key;
+        if (known == null) {
+          key = line.register(selector, this);
+        } else {
+          known.interestOps(SelectionKey.OP_READ);
+        }
+        selector.wakeup();
+      } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
+        recall();
+      }
+      // A thread that closed the reader or the connection concurrently may have missed this
+      // registration.
+      if (closed.get() || !line.isOpen()) {
+        recall();
+      }
+    }
+
+    /** Returns the connection to its own thread, if the shared reader is serving it. */
+    void recall() {
+      State before =
+          state.getAndUpdate(now ->
+              switch (now) {
+                case AWAY, WAITING -> State.AWAY;
+                case READING, RECALLED -> State.RECALLED;
+              });
+      if (before == State.WAITING) {
+        leave();
+      }
+    }
+
+    /** Makes the reading thread check the connection, whether or not data has arrived. */
+    void requestCheck() {
+      asked.add(this);
+      selector.wakeup();
+    }
+
+    /**
+     * Reads a request if it can join the current batch. Otherwise returns false, and the connection
+     * is read later.
+     */
+    private boolean read(Batch batch) {
+      if (reading != null && !(reading.equals(device) && batch.hasRoom())) {
+        return false;
+      }
+      if (!state.compareAndSet(State.WAITING, State.READING)) {
+        listen(0);
+        if (state.get() == State.WAITING) { // The state has just changed.
+          listen(SelectionKey.OP_READ);
+        }
+        return true;
+      }
+      reading = device;
+      boolean stays = false;
+      try {
+        counted = busy.count(counted);
+        stays = guest.beginNext(batch) && busy.size() >= threshold / 2;
+      } catch (RuntimeException | Error e) { // The other connections still have to be read.
+        LOG.log(Level.ERROR, "failed to handle a request of " + guest, e);
+      }
+      if (!stays || !state.compareAndSet(State.READING, State.WAITING)) {
+        listen(0);
+        state.set(State.AWAY);
+        leave();
+      }
+      return true;
+    }
+
+    private void leave() {
+      guests.decrementAndGet();
+      guest.readAlone();
+    }
+
+    private void listen(int operations) {
+      SelectionKey known = key;
+      try {
+        if (known
+            != null) { // If the key is not stored yet, the next selector event will update the
+                       // interest set.
+          known.interestOps(operations);
+        }
+      } catch (CancelledKeyException e) {
+        // The connection is closed.
+      }
+    }
+  }
+
+  /**
+   * Collects the next batch. While completions are outstanding, this method alternates between
+   * polling for completions and for requests.
+   */
+  @Override
+  public @Nullable Batch next() {
+    Batch left = incompleteBatch.getAndSet(null);
+    boolean ends = left != null;
+    Batch batch = ends ? left : batches.take();
+    reading = null;
+    try {
+      while (reading == null && !closed.get()) {
+        if (ready.isEmpty()) {
+          selectReadyConnections(!ends);
+        }
+        ready.removeIf(registration -> registration.read(batch));
+        ends = ends && (reading != null || batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS));
+      }
+    } catch (IOException | RuntimeException | Error e) {
+      LOG.log(
+          Level.ERROR, "the shared reader failed; each connection will now use its own thread", e);
+      close();
+    }
+    if (reading != null) {
+      return batch;
+    }
+    if (ends) {
+      deliverAllCompletions(batch);
+    }
+    return null;
+  }
+
+  private void selectReadyConnections(boolean mayWait) throws IOException {
+    if (mayWait) {
+      selector.select(key -> ready.add((Registration) key.attachment()));
+    } else {
+      selector.selectNow(key -> ready.add((Registration) key.attachment()));
+    }
+    for (Registration registration = asked.poll();
+        registration != null;
+        registration = asked.poll()) {
+      ready.add(registration);
+    }
+  }
+
+  @Override
+  public boolean expectMore(Batch batch) {
+    watch.attention(); // The thread returns soon, unless a disk blocks it.
+    return ticker.read() - lastBlockedNanos < CAUTION_NANOS;
+  }
+
+  @Override
+  public void execute(Batch batch) {
+    long began = ticker.read();
+    pool.apart(() -> submit(batch));
+    long now = ticker.read();
+    if (now - began > BLOCKED_NANOS) {
+      lastBlockedNanos = now;
+    }
+  }
+
+  private void submit(Batch batch) {
+    if (!batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS)) {
+      batches.give(batch);
+      return;
+    }
+    Batch other = incompleteBatch.getAndSet(batch);
+    if (other != null) {
+      deliverAllCompletions(other);
+    }
+  }
+
+  @Override
+  public void relieved() {
+    Batch left = incompleteBatch.getAndSet(null);
+    if (left != null) {
+      deliverAllCompletions(left);
+    }
+  }
+
+  /** Delivers all completions of a batch. Called by a thread that has nothing else to do. */
+  private void deliverAllCompletions(Batch batch) {
+    boolean more = true;
+    while (more) {
+      more = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
+    }
+    batches.give(batch);
+  }
+
+  @Override
+  public void check(long now) {
+    busy.tick(now);
+    pool.wakeReaderIfStalled();
+    if (now - helped >= HELP_NANOS) {
+      helped = now;
+      AioEngine.assistBlockedThreadsOfProcess();
+    }
+  }
+
+  /** Returns every connection to its own thread. */
+  @Override
+  public void close() {
+    if (closed.getAndSet(true)) {
+      return;
+    }
+    watch.remove(this);
+    for (SelectionKey key : selector.keys()) {
+      ((Registration) key.attachment()).recall();
+    }
+    pool.shutdown(false);
+    selector.wakeup();
+  }
+
+  @Override
+  public void over() {
+    close(); // Whatever caused the last thread to exit, no thread serves the connections any more.
+    try {
+      selector.close();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "a selector", e);
+    }
+  }
+
+  /**
+   * Counts the connections that are busy concurrently.
+   *
+   * <p>Threading: thread-safe, except for {@link #tick}.
+   */
+  private static final class BusyConnectionCounter {
+    /**
+     * The length of a counting interval. Connections that send a request within the same interval
+     * count as concurrently busy.
+     */
+    private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+
+    private final AtomicInteger interval = new AtomicInteger(1);
+    private final AtomicInteger busy = new AtomicInteger();
+    private volatile int size;
+    private long began;
+
+    /**
+     * Records a request of a connection.
+     *
+     * @param before the value that this method returned for the connection's previous request;
+     *     initially 0
+     */
+    int count(int before) {
+      int now = interval.get();
+      if (now != before) {
+        busy.incrementAndGet();
+      }
+      return now;
+    }
+
+    /** Returns the number of connections that were busy in the previous interval. */
+    int size() {
+      return size;
+    }
+
+    /**
+     * Starts a new interval when one is due. Called periodically by a single thread, with the
+     * ticker time in nanoseconds.
+     */
+    void tick(long now) {
+      if (now - began >= INTERVAL_NANOS) {
+        began = now;
+        size = busy.getAndSet(0);
+        interval.incrementAndGet();
+      }
+    }
+  }
+}

@@ -1,0 +1,236 @@
+package io.mirrorctl.net;
+
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.ArrayDeque;
+import java.util.concurrent.Executor;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The queue of outgoing messages of a connection. A thread that submits a reply while no thread is
+ * writing becomes the writer. The writer also sends the replies that other threads submit in the
+ * meantime, many in one write. A thread that finds an active writer queues its reply and continues.
+ * A writer that must not block hands the writer role to another thread when a write would block.
+ * Such a writer also hands over the role when there is a lot to send, because its thread has other
+ * connections to serve.
+ *
+ * <p>Threading: thread-safe. Only {@link #send} blocks, and only in the writer.
+ */
+public final class OutgoingMessageQueue<R> {
+
+  /**
+   * An encoder that collects replies so that a single write sends them. Used by one thread at a
+   * time.
+   */
+  public interface BatchEncoder<R> extends Closeable {
+    /** Returns whether another reply of any kind still fits. */
+    boolean hasRoom();
+
+    void add(R reply);
+
+    /** Returns the number of bytes to be sent. */
+    long bytes();
+
+    /**
+     * Sends all replies, or resumes sending them.
+     *
+     * @return whether everything was sent; always true if the call may wait
+     */
+    boolean writeTo(Transport transport, boolean mayWait) throws IOException;
+
+    /** Discards all replies. */
+    void clear();
+
+    @Override
+    void close();
+  }
+
+  /** A listener that is notified of the progress and outcome of sending. */
+  public interface SendListener<R> {
+    /**
+     * Called when a reply has been sent or can never be sent. The reply's memory can then be
+     * released.
+     */
+    void gone(R reply);
+
+    /**
+     * Called with the number of bytes when a write is about to start, and with 0 when it has ended.
+     */
+    void writing(long bytes);
+
+    /** Called when the peer no longer accepts replies. */
+    void broken(IOException cause);
+  }
+
+  /**
+   * The approximate maximum number of bytes that a non-blocking writer sends itself. A larger batch
+   * is handed to a thread that may block.
+   */
+  private static final long MAX_INLINE_BYTES = 2 << 20;
+
+  private static final int MAX_INLINE_BATCHES = 4;
+
+  private final Transport transport;
+  private final Executor blockingExecutor;
+  private final SendListener<R> listener;
+
+  /** Guards the queue and the writer role. Never held during a write. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private ArrayDeque<R> queue = new ArrayDeque<>();
+  private boolean writerActive;
+  private boolean closed;
+
+  // The remaining fields are used only by the writer.
+  private ArrayDeque<R> taken = new ArrayDeque<>();
+  private final BatchEncoder<R> batch;
+  private final ArrayDeque<R> inBatch = new ArrayDeque<>();
+  private boolean dead;
+
+  /**
+   * Creates an empty outbox.
+   *
+   * @param patient runs a writer that has to block on a separate thread
+   */
+  public OutgoingMessageQueue(
+      Transport transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
+    this.transport = transport;
+    this.batch = batch;
+    this.blockingExecutor = patient;
+    this.listener = fate;
+  }
+
+  /** Sends a reply, or leaves it to the thread that is already sending. */
+  public void send(R reply) {
+    add(reply);
+    if (becomesWriter()) {
+      write(true);
+    }
+  }
+
+  /** Queues a reply for the next call of {@link #send} or {@link #sendWithoutWaiting}. */
+  public void add(R reply) {
+    lock.lock();
+    try {
+      if (!closed) {
+        queue.addLast(reply);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Ensures that all queued replies are sent, and returns immediately. */
+  public void sendWithoutWaiting() {
+    if (becomesWriter()) {
+      write(false);
+    }
+  }
+
+  /**
+   * Closes the outbox and releases the encoder. If a writer is active, that writer releases the
+   * encoder when it finishes. No replies to requests are still queued when this method is called.
+   * Any other queued messages, and messages added later, are dropped.
+   */
+  public void close() {
+    boolean idle;
+    lock.lock();
+    try {
+      idle = !writerActive && !closed;
+      closed = true;
+      queue.clear();
+    } finally {
+      lock.unlock();
+    }
+    if (idle) {
+      batch.close();
+    }
+  }
+
+  private boolean becomesWriter() {
+    lock.lock();
+    try {
+      boolean becomes = !writerActive && !queue.isEmpty();
+      writerActive |= becomes;
+      return becomes;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void write(boolean mayWait) {
+    int batches = 0;
+    while (!inBatch.isEmpty() || !taken.isEmpty() || takeQueue()) {
+      boolean kept = !mayWait && batches++ == MAX_INLINE_BATCHES;
+      if (kept || !writeBatch(mayWait)) {
+        blockingExecutor.execute(() -> write(true));
+        return;
+      }
+    }
+  }
+
+  /**
+   * Hands the queued replies to the writer. If there are none, releases the writer role and returns
+   * false.
+   */
+  private boolean takeQueue() {
+    lock.lock();
+    try {
+      ArrayDeque<R> emptied = taken;
+      taken = queue;
+      queue = emptied;
+      writerActive = !taken.isEmpty();
+      if (writerActive || !closed) {
+        return writerActive;
+      }
+    } finally {
+      lock.unlock();
+    }
+    batch.close();
+    return false;
+  }
+
+  /**
+   * Writes one batch. Returns false if the write would have to wait for the peer, in which case the
+   * remainder stays in the batch.
+   */
+  private boolean writeBatch(boolean mayWait) {
+    boolean done = true;
+    try {
+      if (inBatch.isEmpty()) {
+        fillBatch();
+        if (!dead) {
+          listener.writing(batch.bytes());
+        }
+      }
+      boolean handsOver = !mayWait && batch.bytes() > MAX_INLINE_BYTES;
+      done = dead || (!handsOver && batch.writeTo(transport, mayWait));
+    } catch (IOException e) {
+      dead = true;
+      listener.broken(e);
+    } catch (RuntimeException
+        | Error
+            e) { // The cause may be exhausted memory. Report the connection as broken, or the
+                 // client would wait forever.
+      dead = true;
+      listener.broken(new IOException("a reply cannot be sent: " + e, e));
+    } finally {
+      if (done) {
+        listener.writing(0);
+        batch.clear();
+        while (!inBatch.isEmpty()) {
+          listener.gone(inBatch.pollFirst());
+        }
+      }
+    }
+    return done;
+  }
+
+  private void fillBatch() {
+    while (!taken.isEmpty() && batch.hasRoom()) {
+      R reply = taken.pollFirst();
+      inBatch.addLast(reply);
+      batch.add(reply);
+    }
+  }
+}

@@ -1,0 +1,78 @@
+package io.mirrorctl.net;
+
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.util.List;
+
+/**
+ * A utility that reads how many times the kernel has retransmitted the same TCP data without an
+ * acknowledgement. Keepalive does not probe a peer that has unacknowledged data, and the kernel by
+ * default keeps retransmitting for about 15 minutes.
+ */
+public final class TcpRetransmissionCounter {
+  private static final List<Path> TABLES =
+      List.of(Path.of("/proc/self/net/tcp6"), Path.of("/proc/self/net/tcp"));
+
+  // Columns of these tables; see proc_net_tcp in the kernel documentation.
+  private static final int LOCAL = 1;
+  private static final int REMOTE = 2;
+  private static final int COUNT = 6;
+
+  private TcpRetransmissionCounter() {}
+
+  /**
+   * Returns the number of retransmissions on a connection since its peer last responded, or 0 if it
+   * is unknown.
+   */
+  public static int of(SocketChannel socket) {
+    try {
+      return socket.getLocalAddress() instanceof InetSocketAddress local
+              && socket.getRemoteAddress() instanceof InetSocketAddress remote
+          ? of(local, remote)
+          : 0;
+    } catch (IOException e) {
+      return 0; // The socket was closed concurrently.
+    }
+  }
+
+  private static int of(InetSocketAddress local, InetSocketAddress remote) {
+    String localEnd = end(local);
+    String remoteEnd = end(remote);
+    for (Path table : TABLES) {
+      try {
+        for (String line : Files.readAllLines(table)) {
+          String[] columns = line.strip().split(" +", -1);
+          if (columns.length > COUNT
+              && columns[LOCAL].endsWith(localEnd)
+              && columns[REMOTE].endsWith(remoteEnd)) {
+            return Integer.parseInt(columns[COUNT], 16);
+          }
+        }
+      } catch (NoSuchFileException e) {
+        // The kernel has no IPv6 support.
+      } catch (IOException | NumberFormatException e) {
+        return 0;
+      }
+    }
+    return 0;
+  }
+
+  /**
+   * Formats an address as it appears in the tables. The IPv6 table puts a prefix before an IPv4
+   * address.
+   */
+  private static String end(InetSocketAddress address) {
+    ByteBuffer bytes = ByteBuffer.wrap(address.getAddress().getAddress());
+    var text = new StringBuilder();
+    while (bytes.hasRemaining()) {
+      text.append("%08X".formatted(bytes.order(ByteOrder.nativeOrder()).getInt()));
+    }
+    return "%s:%04X".formatted(text, address.getPort());
+  }
+}

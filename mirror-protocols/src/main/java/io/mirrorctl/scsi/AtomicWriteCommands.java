@@ -1,0 +1,157 @@
+package io.mirrorctl.scsi;
+
+import static io.mirrorctl.scsi.CommandAccessType.WRITE;
+import static io.mirrorctl.scsi.Opcode.Amount.exactly;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.CdbLayout;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+
+/**
+ * The commands that change blocks atomically. COMPARE AND WRITE and ORWRITE read and update the
+ * blocks while no other initiator, node or NBD client can write to them. WRITE ATOMIC writes either
+ * all of its blocks or none, regardless of failures.
+ */
+final class AtomicWriteCommands {
+  static final List<Opcode> COMMANDS =
+      List.of(
+          Opcode.of(
+                  "COMPARE AND WRITE",
+                  "89 18 ffffffffffffffff 000000 ff 1f 00",
+                  WRITE,
+                  AtomicWriteCommands::compareAndWrite)
+              .at(CdbLayout.SIXTEEN_BYTE)
+              .taking(exactly(AtomicWriteCommands::comparedAndWritten))
+              .once(),
+          Opcode.of(
+                  "ORWRITE(16)",
+                  "8b 18 ffffffffffffffff ffffffff 1f 00",
+                  WRITE,
+                  AtomicWriteCommands::orWrite)
+              .at(CdbLayout.SIXTEEN)
+              .taking(AtomicWriteCommands::written),
+          Opcode.of(
+                  "WRITE ATOMIC(16)",
+                  "9c 18 ffffffffffffffff 0000 ffff 1f 00",
+                  WRITE,
+                  AtomicWriteCommands::writeAtomically)
+              .where(LogicalUnitProperties::atomic)
+              .at(CdbLayout.SIXTEEN_SHORT)
+              .taking(AtomicWriteCommands::writtenAtomically));
+
+  private static final int FUA = 0x08;
+
+  private AtomicWriteCommands() {}
+
+  private static long comparedAndWritten(ScsiTask task) throws CheckCondition {
+    return 2 * written(task);
+  }
+
+  private static long written(ScsiTask task) throws CheckCondition {
+    if (task.bytes() > BlockLimits.TRANSFER_BYTES) {
+      throw task.wrongLength();
+    }
+    return task.bytes();
+  }
+
+  private static ScsiResult compareAndWrite(ScsiTask task) throws ScsiStatusException, IOException {
+    int length = (int) task.bytes();
+    checkLength(task, 2 * length);
+    ByteBuffer compared = task.data().slice(0, length);
+    ByteBuffer written = task.data().slice(length, length);
+    int[] difference = new int[1];
+    try {
+      boolean same =
+          update(
+              task,
+              held -> {
+                difference[0] = held.mismatch(compared);
+                if (difference[0] < 0) {
+                  held.put(written);
+                }
+                return difference[0] < 0;
+              });
+      if (!same) {
+        throw new CheckCondition(Sense.MISCOMPARE.withInformation(difference[0]));
+      }
+      return ScsiResult.GOOD;
+    } catch (ClientLease.ExpiredException e) {
+      throw e; // Nothing was written.
+    } catch (IOException | OutOfMemoryError e) {
+      // The data may have been written, in which case a retry would report a false miscompare.
+      if (difference[0] < 0) {
+        throw new CheckCondition(DeviceErrors.FINAL);
+      }
+      throw e;
+    }
+  }
+
+  private static ScsiResult orWrite(ScsiTask task) throws ScsiStatusException, IOException {
+    int length = (int) task.bytes();
+    checkLength(task, length);
+    ByteBuffer given = task.data().slice();
+    boolean _ =
+        update(
+            task,
+            held -> {
+              for (int at = 0; at < length; at += Long.BYTES) {
+                held.putLong(at, held.getLong(at) | given.getLong(at));
+              }
+              return true;
+            });
+    return ScsiResult.GOOD;
+  }
+
+  private static void checkLength(ScsiTask task, int length) throws CheckCondition {
+    if (task.data().limit() != length) {
+      throw task.wrongLength();
+    }
+  }
+
+  /** Applies the update to the command's blocks. Returns true if the command has no blocks. */
+  private static boolean update(ScsiTask task, BlockDevice.Update update) throws IOException {
+    int length = (int) task.bytes();
+    return length == 0
+        || task.unit()
+            .device()
+            .update(
+                task.offset(),
+                length,
+                update,
+                task.cdb().has(1, FUA) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+  }
+
+  private static long writtenAtomically(ScsiTask task) throws CheckCondition {
+    if (task.blocks() > BlockLimits.MAX_ATOMIC_BLOCKS) {
+      throw task.wrongLength();
+    }
+    return task.bytes();
+  }
+
+  private static ScsiResult writeAtomically(ScsiTask task) throws ScsiStatusException, IOException {
+    checkLength(task, (int) task.bytes());
+    if (task.blocks() > 0) {
+      try {
+        task.unit().device().writeAtomically(task.offset(), task.data());
+      } catch (DeviceException e) {
+        // Atomic writes have been disabled on the array.
+        if (e.failure() == IoFailure.NOT_SUPPORTED) {
+          throw new CheckCondition(OpcodeTable.INVALID_OPCODE);
+        }
+        throw e;
+      }
+    }
+    return ScsiResult.GOOD;
+  }
+}

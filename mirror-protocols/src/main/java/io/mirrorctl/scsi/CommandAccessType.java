@@ -1,0 +1,90 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.scsi.protocol.AccessState;
+
+/**
+ * The kind of access that a SCSI command needs to its logical unit. The access kind determines
+ * which reservations and unit states allow the command.
+ */
+enum CommandAccessType {
+  /**
+   * INQUIRY, REPORT LUNS and REQUEST SENSE, which are always allowed and leave unit attentions
+   * pending for the next command.
+   */
+  IDENTITY,
+  /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
+  NONE,
+  /** Commands that eject or load the medium: START STOP UNIT, which checks reservations itself. */
+  REMOVAL,
+  /** Commands that need a medium, regardless of its content: TEST UNIT READY, READ CAPACITY. */
+  MEDIUM,
+  /** Commands that read settings: MODE SENSE. */
+  READ_SETTINGS,
+  /**
+   * Commands that change how other initiators see the unit, or restrict their access: MODE SELECT,
+   * STOP, PREVENT.
+   */
+  WRITE_SETTINGS,
+  /** Commands that read the content of the medium without changing it. */
+  READ,
+  /** Commands that make earlier writes durable. */
+  FLUSH,
+  /** Commands that change the content of the medium. */
+  WRITE,
+  /** Commands that erase the medium. Erasing is allowed even after a failed sanitize operation. */
+  SANITIZE,
+  /**
+   * Commands that read and write other logical units: EXTENDED COPY. Each of those units checks the
+   * access against its own LUN record.
+   */
+  COPY,
+  /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */
+  REGISTRATION;
+
+  /**
+   * Returns the most restrictive access state in which a port group accepts the command, unless the
+   * command's table entry overrides it.
+   */
+  AccessState lastAllowedState() {
+    return switch (this) {
+      case IDENTITY -> AccessState.TRANSITIONING;
+      case READ_SETTINGS, WRITE_SETTINGS, REGISTRATION -> AccessState.STANDBY;
+      default -> AccessState.NON_OPTIMIZED;
+    };
+  }
+
+  /** Returns whether the command makes a lasting change to data or state. */
+  boolean changes() {
+    return writes()
+        || this == REMOVAL
+        || this == WRITE_SETTINGS
+        || this == COPY
+        || this == REGISTRATION;
+  }
+
+  /** Returns whether write protection blocks the command. */
+  boolean writes() {
+    return this == WRITE || this == SANITIZE;
+  }
+
+  boolean needsMedium() {
+    return this == MEDIUM || this == READ || this == FLUSH || writes();
+  }
+
+  /**
+   * Returns whether the command only reads, so that it is allowed under a reservation that excludes
+   * only writers.
+   */
+  boolean onlyReads() {
+    return this == READ || this == READ_SETTINGS;
+  }
+
+  /** Returns whether the command is allowed under every persistent reservation. */
+  boolean passesReservations() {
+    return this == IDENTITY
+        || this == NONE
+        || this == REMOVAL
+        || this == MEDIUM
+        || this == REGISTRATION;
+  }
+}

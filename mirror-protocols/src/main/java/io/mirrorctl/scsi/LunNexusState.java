@@ -1,0 +1,195 @@
+package io.mirrorctl.scsi;
+
+import static java.util.Objects.requireNonNull;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.LostWriteReporter;
+import io.mirrorctl.scsi.protocol.ExtendedCopyResults;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashMap;
+import java.util.Optional;
+import java.util.SequencedMap;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicReference;
+
+/**
+ * The state of one nexus with respect to one unit (in SCSI terms, an I_T_L nexus).
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class LunNexusState {
+  private static final System.Logger LOG = System.getLogger(LunNexusState.class.getName());
+
+  private final LogicalUnit unit;
+  private final TargetNexus nexus;
+  private final UnitAttentions attentions = new UnitAttentions();
+  private final ExtendedCopyResults copies = new ExtendedCopyResults();
+  private final AtomicReference<TaskSet> tasks = new AtomicReference<>(new TaskSet());
+
+  private final LostWriteReporter lost;
+
+  /**
+   * The number of times that unflushed writes were lost and the initiator is known to have been
+   * notified. A later flush by the initiator proves that it received the notification.
+   */
+  private volatile long known;
+
+  LunNexusState(LogicalUnit unit, TargetNexus nexus) {
+    this.unit = unit;
+    this.nexus = nexus;
+    attentions.add(UnitAttentions.NEW_SESSION);
+    known =
+        unit.losses()
+            .reportedTo(nexus.session().registrant(), nexus.kind() == TargetNexus.Kind.KNOWN_GUEST);
+    lost = new LostWriteReporter(unit.device(), known);
+    unit.joined(this);
+  }
+
+  LogicalUnit unit() {
+    return unit;
+  }
+
+  TargetNexus nexus() {
+    return nexus;
+  }
+
+  UnitAttentions attentions() {
+    return attentions;
+  }
+
+  ExtendedCopyResults copies() {
+    return copies;
+  }
+
+  /** Returns the task set to which a newly arriving command belongs. */
+  TaskSet tasks() {
+    return requireNonNull(tasks.get());
+  }
+
+  /**
+   * Aborts all commands that have arrived so far.
+   *
+   * @param with the result with which they end
+   * @return the aborted task set, with which the caller can wait for the commands in flight
+   */
+  TaskSet abortTasks(ScsiResult with) {
+    TaskSet past = tasks.getAndSet(new TaskSet());
+    past.abort(with);
+    return past;
+  }
+
+  /** Makes the earlier writes of this nexus durable; see {@link LostWriteReporter#flush}. */
+  void flush() throws IOException {
+    known = lost.reportedLosses();
+    lost.flush();
+  }
+
+  /** Releases whatever the session holds on the unit; see {@link Nexus#free}. */
+  void free() throws InterruptedException {
+    LunState state = unit.state();
+    NexusSession session = nexus.session();
+    LunRecord now = state.record();
+    if (nexus.isGuest() || now.without(session).equals(now)) {
+      return;
+    }
+    try {
+      var why = new LunRecord.Change(LunRecord.Cause.HOLD, Optional.of(session));
+      var _ = state.change(why, record -> record.without(session));
+    } catch (ScsiStatusException e) {
+      LOG.log(
+          Level.DEBUG,
+          "{0}: the reservations and other resources that this session holds will be"
+              + " released later: {1}",
+          this,
+          e.getMessage());
+    }
+  }
+
+  /** Handles the loss of the nexus; see {@link Nexus#leave}. */
+  CompletableFuture<Void> leave() {
+    unit.left(this);
+    unit.losses().left(nexus.session().registrant(), known);
+    if (nexus.isGuest()) {
+      return CompletableFuture.completedFuture(null);
+    }
+    CompletableFuture<Void> free = unit.state().ended(nexus.session());
+    for (MasterForwardingPath other :
+        new MasterForwardingPath[] {unit.groups().proxy(), unit.groups().neighbour()}) {
+      if (other != null) {
+        other.ended(nexus.session());
+      }
+    }
+    return free;
+  }
+
+  @Override
+  public String toString() {
+    return "%s, %s".formatted(nexus, unit);
+  }
+
+  /**
+   * A tracker for the losses of unflushed writes to a unit. The tracker remembers how many losses
+   * an initiator knew about when its session ended, because the initiator still relies on its
+   * earlier writes in its next session.
+   *
+   * <p>Threading: safe to call from any thread.
+   */
+  static final class UnflushedLosses {
+    /**
+     * The maximum number of disconnected initiators that are remembered. When the limit is
+     * exceeded, the oldest initiator is forgotten and counts as new when it returns. The limit is
+     * many times the number of concurrent initiators, so an initiator that merely reconnects is not
+     * forgotten.
+     */
+    static final int MAX_REMEMBERED = 1024;
+
+    private final BlockDevice device;
+
+    /**
+     * The number of times that the device had lost unflushed writes before the unit was created.
+     */
+    private final long first;
+
+    /** The departed initiators, with the most recent departure last. */
+    @GuardedBy("this")
+    private final SequencedMap<Registrant, Long> gone = new LinkedHashMap<>();
+
+    UnflushedLosses(BlockDevice device) {
+      this.device = device;
+      this.first = device.losses();
+    }
+
+    /**
+     * Records that a nexus has ended, and how many losses of unflushed writes its initiator
+     * certainly knows about.
+     */
+    synchronized void left(Registrant who, long heard) {
+      gone.putLast(who, heard);
+      if (gone.size() > MAX_REMEMBERED) {
+        gone.pollFirstEntry();
+      }
+    }
+
+    /**
+     * Returns how many losses of unflushed writes need not be reported to the initiator of a new
+     * nexus.
+     *
+     * @param hasWritten whether the initiator may have written to the unit through this head, even
+     *     if this tracker has no entry for it
+     */
+    long reportedTo(Registrant who, boolean hasWritten) {
+      long ifUnknown = hasWritten ? first : device.losses();
+      synchronized (this) {
+        return gone.getOrDefault(who, ifUnknown);
+      }
+    }
+  }
+}

@@ -1,0 +1,195 @@
+package io.mirrorctl.scsi;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.env.Env;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/**
+ * The block ranges of a unit's long writes, which are writes that are executed in several pieces.
+ * Between the pieces of a long write, this head executes no other write in the same range.
+ *
+ * <p>The exclusion does not apply to EXTENDED COPY, writes through other heads, or writes by NBD
+ * clients.
+ *
+ * <p>A long write can take a long time, because the initiator may still have to send the next
+ * piece. A command that waits for a long write therefore must not block other commands. While
+ * waiting, the command holds neither the {@code LunState} lock nor a range lock of the array.
+ *
+ * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost
+ * nothing.
+ */
+final class SplitWriteRangeLock {
+  /** The interval at which a waiting command checks whether it was aborted. */
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
+
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition ended = lock.newCondition();
+
+  /** The ranges of the long writes in progress. Modified only under the lock. */
+  private volatile ImmutableList<Range> places = ImmutableList.of();
+
+  /**
+   * The ordinary writes that have been forwarded to the master of the unit. This head does not know
+   * when the master starts these writes.
+   */
+  private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
+
+  /**
+   * The ordinary writes that had to wait for a long write. Each write stays in this set until
+   * {@link #endTurn} is called.
+   */
+  private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
+
+  SplitWriteRangeLock(Env env) {
+    this.env = env;
+  }
+
+  /** The block range of one long write. */
+  static final class Range {
+    private final long first;
+    private final long end;
+    private final TaskSet tasks;
+
+    /**
+     * Creates a range.
+     *
+     * @param tasks the task set with which the write is aborted
+     */
+    Range(long first, long blocks, TaskSet tasks) {
+      this.first = first;
+      this.end = first + blocks;
+      this.tasks = tasks;
+    }
+
+    private boolean overlaps(ScsiTask task) {
+      return !tasks.isAborted() && task.overlaps(first, end);
+    }
+
+    private boolean overlaps(Range other) {
+      return !tasks.isAborted() && first < other.end && other.first < end;
+    }
+  }
+
+  /** Returns whether no other write currently blocks the command. */
+  boolean isFree(ScsiTask task) {
+    for (Range place : places) {
+      if (place != task.place() && place.overlaps(task)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /**
+   * Registers a write that is about to be forwarded to the master. Overlapping long writes wait
+   * until {@link #endForward} is called.
+   *
+   * @return false if a long write blocks the write
+   */
+  boolean tryBeginForward(ScsiTask task) {
+    // Register before checking, because a long write also registers first and then checks this set.
+    atMaster.add(task);
+    return isFree(task);
+  }
+
+  /** Records that the master is no longer executing the write. */
+  void endForward(ScsiTask task) {
+    atMaster.remove(task);
+    if (!places.isEmpty()) {
+      signal();
+    }
+  }
+
+  /**
+   * Waits until no other write blocks the command, or the command is aborted. No new long write
+   * starts in the command's range until {@link #endTurn}, which the caller must call afterwards.
+   *
+   * @return false if the command may not wait any longer
+   */
+  boolean awaitTurn(ScsiTask task, ScsiCommand.Caller by) {
+    queued.add(task);
+    return await(() -> isFree(task) || task.state().isOver(), by);
+  }
+
+  /** Records that a command that had to wait has ended or has stopped waiting. */
+  void endTurn(ScsiTask task) {
+    queued.remove(task);
+    signal();
+  }
+
+  /**
+   * Waits until no other write blocks the range, and then excludes other writes from the range
+   * until {@link #leave} is called. See {@link #awaitTurn}.
+   *
+   * @param piece the first piece of the write
+   */
+  boolean enter(Range place, ScsiTask piece, ScsiCommand.Caller by) {
+    return await(
+        () -> piece.state().isOver() || (tryClaim(place) && !overlapsForwardedWrite(place)), by);
+  }
+
+  /**
+   * Claims the range if possible, and returns whether it is claimed. The caller must hold the lock.
+   */
+  private boolean tryClaim(Range place) {
+    if (places.contains(place)) {
+      return true;
+    }
+    boolean enters =
+        places.stream().noneMatch(one -> one.overlaps(place))
+            && queued.stream().noneMatch(place::overlaps);
+    if (enters) {
+      places = ImmutableList.<Range>builder().addAll(places).add(place).build();
+    }
+    return enters;
+  }
+
+  private boolean overlapsForwardedWrite(Range place) {
+    return atMaster.stream().anyMatch(place::overlaps);
+  }
+
+  private boolean await(BooleanSupplier reached, ScsiCommand.Caller by) {
+    lock.lock();
+    try {
+      while (!reached.getAsBoolean()) {
+        long left = by.mayWaitFor();
+        if (left <= 0) {
+          return false;
+        }
+        env.await(lock, ended, Math.min(left, POLL_INTERVAL_NANOS));
+      }
+      return true;
+    } catch (InterruptedException e) { // Only the end of a connection interrupts the thread.
+      Thread.currentThread().interrupt();
+      return false;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Releases the range of a write that has ended or will not continue. */
+  void leave(Range place) {
+    lock.lock();
+    try {
+      places = places.stream().filter(one -> one != place).collect(ImmutableList.toImmutableList());
+    } finally {
+      lock.unlock();
+    }
+    signal();
+  }
+
+  private void signal() {
+    lock.lock();
+    try {
+      ended.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+}

@@ -1,0 +1,138 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.core.env.Env;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/**
+ * An admission barrier that counts the SCSI commands that are running on a logical unit, and blocks
+ * new commands while the unit's {@link LunRecord} changes.
+ *
+ * <p>Threading: safe to call from any thread, but only one thread at a time may close the gate.
+ */
+final class CommandQuiesceGate {
+  /**
+   * The maximum time to wait for running commands to end. This limits how long an unresponsive disk
+   * can block new commands.
+   */
+  private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
+
+  private final Env env;
+
+  /** The lock for the two conditions. It guards no other state and is held only briefly. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private final Condition opened = lock.newCondition();
+  private final Condition drained = lock.newCondition();
+
+  /**
+   * The number of admitted commands that are still running. The count briefly includes commands
+   * that find the gate closed.
+   */
+  private final AtomicInteger inside = new AtomicInteger();
+
+  private volatile boolean closed;
+
+  CommandQuiesceGate(Env env) {
+    this.env = env;
+  }
+
+  /** Admits a command if the gate is open, and returns whether it did. */
+  boolean tryEnter() {
+    inside.incrementAndGet();
+    if (closed) { // Check after counting, because the closing thread reads the count after closing.
+      leave();
+      return false;
+    }
+    return true;
+  }
+
+  /** Records the end of an admitted command. */
+  void leave() {
+    if (inside.decrementAndGet() == 0 && closed) {
+      lock.lock();
+      try {
+        drained.signalAll();
+      } finally {
+        lock.unlock();
+      }
+    }
+  }
+
+  /**
+   * Admits a command once the gate is open.
+   *
+   * @param deadline the deadline, on the environment's ticker
+   * @return false if the gate is still closed at the deadline
+   */
+  boolean enter(long deadline) throws InterruptedException {
+    while (!tryEnter()) {
+      if (!await(opened, () -> !closed, deadline)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /**
+   * Blocks new commands until {@link #open} is called, and waits for the admitted commands to end.
+   *
+   * @return false if the device does not complete the admitted commands in time, in which case new
+   *     commands are admitted again
+   */
+  boolean close() throws InterruptedException {
+    closed = true;
+    boolean empty = false;
+    try {
+      empty = awaitEmpty();
+    } finally {
+      if (!empty) {
+        open();
+      }
+    }
+    return empty;
+  }
+
+  /**
+   * Waits, with the gate open, until no command is running or the drain timeout expires. After a
+   * failed {@link #close}, this pause lets commands run for as long as they were blocked.
+   */
+  void pauseBeforeRetry() throws InterruptedException {
+    boolean _ = awaitEmpty();
+  }
+
+  private boolean awaitEmpty() throws InterruptedException {
+    return await(drained, () -> inside.get() == 0, env.ticker().read() + DRAIN_TIMEOUT_NANOS);
+  }
+
+  void open() {
+    lock.lock();
+    try {
+      closed = false;
+      opened.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Waits for a condition. Returns false if it still does not hold at the deadline. */
+  private boolean await(Condition condition, BooleanSupplier reached, long deadline)
+      throws InterruptedException {
+    lock.lock();
+    try {
+      while (!reached.getAsBoolean()) {
+        long left = deadline - env.ticker().read();
+        if (left <= 0) {
+          return false;
+        }
+        env.await(lock, condition, left);
+      }
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+}

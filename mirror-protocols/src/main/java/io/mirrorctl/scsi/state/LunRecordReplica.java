@@ -1,0 +1,242 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.LunRecord.Change;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BiConsumer;
+
+/**
+ * One head's copy of a LUN record, together with the admission of the commands that are checked
+ * against the record. The head's {@link LunGate} keeps the copy up to date.
+ *
+ * <p>Threading: any thread may read the copy. Only one thread at a time may drain, change and open
+ * the copy.
+ */
+public final class LunRecordReplica {
+  private enum Phase {
+    /** The record is not known yet, and no command is admitted. */
+    WAITING,
+    /**
+     * No head knows the record. Commands are admitted, but those that need the medium are refused.
+     */
+    LOST,
+    KNOWN
+  }
+
+  private final LunStore store;
+  private final Env env;
+  private final CommandQuiesceGate commands;
+  private final Turns changes;
+  private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
+
+  /**
+   * Guards the replacement of the record and {@link #isNewest}. This lock is held during the
+   * store's I/O.
+   */
+  private final ReentrantLock recordLock = new ReentrantLock(true);
+
+  /** Whether no other head can have changed the record. */
+  private boolean isNewest;
+
+  private volatile LunRecord record;
+  private volatile Phase phase = Phase.WAITING;
+  private volatile boolean over;
+
+  /**
+   * Creates a copy whose record is not known yet.
+   *
+   * @param identity the identity of the unit until its record is known
+   */
+  public LunRecordReplica(LunStore store, long identity, Env env) {
+    this.store = store;
+    this.env = env;
+    this.record = LunRecord.first(identity);
+    this.commands = new CommandQuiesceGate(env);
+    this.changes = new Turns(env);
+  }
+
+  public LunRecord record() {
+    return record;
+  }
+
+  public boolean isKnown() {
+    return phase == Phase.KNOWN;
+  }
+
+  public boolean isLost() {
+    return phase == Phase.LOST;
+  }
+
+  /** Returns whether this head has stopped serving the unit. */
+  public boolean isStopped() {
+    return over;
+  }
+
+  /**
+   * Returns the lock that serializes this head's changes of the record. This lock is acquired
+   * before any lock of the {@link LunGate}.
+   */
+  public Turns changes() {
+    return changes;
+  }
+
+  LunStore store() {
+    return store;
+  }
+
+  Env env() {
+    return env;
+  }
+
+  CommandQuiesceGate commands() {
+    return commands;
+  }
+
+  void listen(BiConsumer<LunRecord, LunRecord> listener) {
+    listeners.add(listener);
+  }
+
+  /**
+   * Waits, without a timeout, until no command is running. No command is admitted until the copy is
+   * opened again.
+   */
+  public void drain() {
+    boolean interrupted = false;
+    while (true) {
+      try {
+        if (commands.close()) {
+          break;
+        }
+        commands.pauseBeforeRetry();
+      } catch (InterruptedException e) {
+        interrupted = true; // The interrupt status is restored afterwards.
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Admits commands again and wakes those that are waiting. */
+  public void open() {
+    commands.open();
+  }
+
+  /** Installs the newest record and admits commands, without notifying the listeners. */
+  public void serve(LunRecord newest) {
+    recordLock.lock();
+    try {
+      record = newest;
+      isNewest = true;
+    } finally {
+      recordLock.unlock();
+    }
+    phase = Phase.KNOWN;
+    open();
+  }
+
+  /** Marks the record as lost and admits commands. */
+  public void markLost() {
+    phase = Phase.LOST;
+    open();
+  }
+
+  /**
+   * Resets the copy to its initial state, and notifies the listeners if the record was known. The
+   * caller must have called {@link #drain}.
+   */
+  public void forget() {
+    boolean known = isKnown();
+    phase = Phase.WAITING;
+    if (known) {
+      publish(LunRecord.first(record.identity()));
+    }
+  }
+
+  /**
+   * Marks this copy as possibly stale, because another head may change the record from now on.
+   * After this call, {@link #restore} no longer writes this copy to the store.
+   */
+  public void markPossiblyStale() {
+    recordLock.lock();
+    try {
+      isNewest = false;
+    } finally {
+      recordLock.unlock();
+    }
+  }
+
+  /** Records that this head has stopped serving the unit. */
+  public void end() {
+    over = true;
+  }
+
+  /** Switches to another version of the record and notifies the listeners. */
+  public void publish(LunRecord next) {
+    LunRecord old = record;
+    record = next;
+    listeners.forEach(listener -> listener.accept(old, next));
+  }
+
+  /**
+   * Stores and publishes the next version, unless the transition changes nothing. Returns the
+   * resulting record.
+   */
+  LunRecord change(Change why, LunState.Transition to) throws ScsiStatusException, IOException {
+    recordLock.lock();
+    try {
+      LunRecord next = record.changed(why, to);
+      if (!next.equals(record)) {
+        store.replace(record, next);
+        publish(next);
+      }
+      return next;
+    } finally {
+      recordLock.unlock();
+    }
+  }
+
+  /**
+   * Releases a session's {@link SessionReservations} in this head's copy only, without writing to
+   * the store.
+   */
+  void free(Change why, NexusSession session) {
+    recordLock.lock();
+    try {
+      LunRecord left = record.without(session);
+      if (!left.equals(record)) {
+        publish(left.next(why));
+      }
+    } finally {
+      recordLock.unlock();
+    }
+  }
+
+  /** See {@link LunState#adoptNewer}. */
+  void continueWith(LunRecord newer) throws IOException {
+    recordLock.lock();
+    try {
+      store.save(newer);
+      publish(newer.started());
+    } finally {
+      recordLock.unlock();
+    }
+  }
+
+  /**
+   * Rewrites the record if the store has lost it and this copy is the newest. Returns false
+   * otherwise.
+   */
+  public boolean restore() throws IOException {
+    recordLock.lock();
+    try {
+      return isNewest && store.restore(record);
+    } finally {
+      recordLock.unlock();
+    }
+  }
+}

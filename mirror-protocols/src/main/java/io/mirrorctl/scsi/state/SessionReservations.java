@@ -1,0 +1,61 @@
+package io.mirrorctl.scsi.state;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.ImmutableSet;
+import java.util.Optional;
+import java.util.function.LongPredicate;
+import java.util.stream.Stream;
+
+/**
+ * The non-persistent state that sessions have set on a unit: a RESERVE(6) reservation, medium
+ * removal preventions, and an ejection. This state is released by a reset, or when the session or
+ * head that set it ends.
+ *
+ * @param reserved the session that has reserved the unit with RESERVE(6)
+ * @param preventing the sessions that prevent medium removal
+ * @param ejected the session that ejected the medium, if it is ejected
+ */
+public record SessionReservations(
+    Optional<NexusSession> reserved,
+    ImmutableSet<NexusSession> preventing,
+    Optional<NexusSession> ejected) {
+  public static final SessionReservations NONE =
+      new SessionReservations(Optional.empty(), ImmutableSet.of(), Optional.empty());
+
+  /** Returns the state that remains after a session has ended. An ejected medium stays ejected. */
+  SessionReservations without(NexusSession session) {
+    return new SessionReservations(
+        reserved.filter(one -> !one.equals(session)),
+        preventing.stream().filter(one -> !one.equals(session)).collect(toImmutableSet()),
+        ejected);
+  }
+
+  /**
+   * Returns the state that remains after the heads with the matching incarnations have departed. A
+   * medium that was ejected through such a head is loaded again.
+   */
+  SessionReservations withoutHeads(LongPredicate gone) {
+    return new SessionReservations(
+        reserved.filter(one -> !gone.test(one.head())),
+        preventing.stream().filter(one -> !gone.test(one.head())).collect(toImmutableSet()),
+        ejected.filter(one -> !gone.test(one.head())));
+  }
+
+  public SessionReservations reservedBy(Optional<NexusSession> session) {
+    return new SessionReservations(session, preventing, ejected);
+  }
+
+  public SessionReservations ejectedBy(Optional<NexusSession> session) {
+    return new SessionReservations(reserved, preventing, session);
+  }
+
+  public SessionReservations preventedBy(NexusSession session, boolean prevented) {
+    var others = preventing.stream().filter(one -> !one.equals(session));
+    return new SessionReservations(
+        reserved,
+        Stream.concat(others, prevented ? Stream.of(session) : Stream.empty())
+            .collect(toImmutableSet()),
+        ejected);
+  }
+}

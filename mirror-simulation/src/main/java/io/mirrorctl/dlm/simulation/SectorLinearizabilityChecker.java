@@ -1,0 +1,185 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.env.Invariant;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * A linearizability checker for a sector that all clients write concurrently. The checker records
+ * the versions that clients observe, and verifies that the requests could have taken effect in
+ * sequence, each between its start and its response.
+ *
+ * <p>Because every write is unique, the checker needs only the times at which each write was first
+ * and last observed. See P. B. Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on
+ * Computing 26 (1997), section 4.
+ *
+ * <p>A power cut may undo writes, but it never undoes a durable write or restores a version that a
+ * durable write has replaced. The surviving version is treated as if it had been written durably at
+ * the time of the power cut.
+ */
+final class SectorLinearizabilityChecker {
+  private static final long NEVER = Long.MAX_VALUE;
+
+  /** A write, with the times at which it was observed since the last power cut. */
+  private static final class Version {
+    private final long begin;
+    private long firstEnd = NEVER;
+    private long lastBegin;
+    private boolean durable;
+
+    /** Whether this version cannot have survived a power cut. */
+    private boolean gone;
+
+    private Version(long begin) {
+      this.begin = begin;
+      lastBegin = begin;
+    }
+
+    /** Returns whether this version was certainly current for an interval of time. */
+    private boolean stayed() {
+      return firstEnd < lastBegin;
+    }
+
+    private void seen(long begin, long end) {
+      firstEnd = Math.min(firstEnd, end);
+      lastBegin = Math.max(lastBegin, begin);
+    }
+
+    /** Returns whether the other version certainly came after this one. */
+    private boolean isBefore(Version other) {
+      return firstEnd < other.lastBegin;
+    }
+  }
+
+  private final int sector;
+  private List<Version> versions = new ArrayList<>();
+
+  /** The versions on which updates have been based since the last power cut. */
+  private final Set<Integer> replaced = new HashSet<>();
+
+  private long now;
+  private long lastCut;
+
+  /**
+   * Creates the history of a sector that initially holds version 0.
+   *
+   * @param sector the sector number, for use in messages
+   */
+  SectorLinearizabilityChecker(int sector) {
+    this.sector = sector;
+    written(write(), true);
+  }
+
+  int sector() {
+    return sector;
+  }
+
+  /** Records the start of a request and returns its logical time. */
+  long begin() {
+    return ++now;
+  }
+
+  /** Records the start of a write and returns its version, which is the next unused number. */
+  int write() {
+    versions.add(new Version(begin()));
+    return versions.size() - 1;
+  }
+
+  /**
+   * Records that a write was acknowledged. A write that is never acknowledged may have taken
+   * effect, or may still do so.
+   *
+   * @param durable whether the write was requested to be durable
+   */
+  void written(int version, boolean durable) {
+    Version written = versions.get(version);
+    read(written.begin, version);
+    written.durable |= durable && written.begin > lastCut;
+  }
+
+  /**
+   * Records that a read-modify-write update, which was based on the version {@code before}, was
+   * acknowledged.
+   */
+  void updated(int before, int version, boolean durable) {
+    long begin = versions.get(version).begin;
+    read(begin, before);
+    written(version, durable);
+    Invariant.check(
+        begin < lastCut || replaced.add(before),
+        "sector %d: two updates were based on version %d, and one of them is lost",
+        sector,
+        before);
+  }
+
+  /** Records that a read that started at {@code begin} returned the given version. */
+  void read(long begin, int version) {
+    if (begin < lastCut) {
+      return; // It is unknown whether the response came before the power cut.
+    }
+    Version found = versions.get(version);
+    Invariant.check(
+        !found.gone,
+        "sector %d: version %d is there after a power cut, although a durable write had"
+            + " replaced it",
+        sector,
+        version);
+    found.seen(begin, ++now);
+  }
+
+  /** Records that a flush that started at {@code begin} was acknowledged. */
+  void flushed(long begin) {
+    if (begin > lastCut) {
+      versions.stream()
+          .filter(version -> version.firstEnd < begin)
+          .forEach(version -> version.durable = true);
+    }
+  }
+
+  /** Records a power cut. Requests that are in flight can no longer take effect. */
+  void powerCut() {
+    check();
+    List<Version> durable = versions.stream().filter(version -> version.durable).toList();
+    lastCut = ++now;
+    replaced.clear();
+    versions =
+        new ArrayList<>(versions.stream().map(version -> afterCut(version, durable)).toList());
+  }
+
+  private Version afterCut(Version version, List<Version> durable) {
+    var left = new Version(version.begin);
+    left.seen(lastCut, lastCut);
+    left.durable = true;
+    left.gone = version.gone || durable.stream().anyMatch(later -> isReplaced(version, later));
+    return left;
+  }
+
+  /**
+   * Returns whether {@code later} came after {@code version}, directly or through an intermediate
+   * version.
+   */
+  private boolean isReplaced(Version version, Version later) {
+    return version != later
+        && (version.isBefore(later)
+            || versions.stream().anyMatch(one -> version.isBefore(one) && one.isBefore(later)));
+  }
+
+  /** Checks that all requests since the last power cut can be put in a sequential order. */
+  void check() {
+    for (int a = 0; a < versions.size(); a++) {
+      Version one = versions.get(a);
+      for (int b = 0; one.stayed() && b < versions.size(); b++) {
+        Version other = versions.get(b);
+        boolean isWithin = other.lastBegin > one.firstEnd && other.firstEnd < one.lastBegin;
+        Invariant.check(
+            a == b || !isWithin,
+            "sector %d: version %d was observed both before and after version %d",
+            sector,
+            a,
+            b);
+      }
+    }
+  }
+}

@@ -1,0 +1,40 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+
+/** A disk locator that finds and opens the simulated disks for one node's automatic re-add. */
+record SimulatedDiskLocator(List<SharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
+    implements DiskLocator {
+  @Override
+  public Optional<DiskId> probe(DiskId wanted) {
+    HostConnectivity ways = node.host().ways();
+    return disks.stream()
+        .filter(disk -> !ways.isCut(disk) && !ways.isClogged(disk) && !disk.isHanging())
+        .flatMap(disk -> identify(disk).stream())
+        .filter(wanted::matches)
+        .findFirst();
+  }
+
+  private static Optional<DiskId> identify(SharedDisk disk) {
+    try {
+      return MemberMetadata.readSuperblock(disk.storage())
+          .examinable()
+          .map(superblock -> DiskId.of(superblock, disk.name()));
+    } catch (IOException unreadable) {
+      return Optional.empty();
+    }
+  }
+
+  @Override
+  public void open(String name, DiskLocator.Action action) throws IOException {
+    SharedDisk disk =
+        disks.stream().filter(one -> one.name().equals(name)).findFirst().orElseThrow();
+    array.admit(node.open(disk), action);
+  }
+}

@@ -1,0 +1,410 @@
+package io.mirrorctl.dlm.simulation;
+
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.ShutdownListener;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.VolatileCacheDevice;
+import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.block.WrongDiskException;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import org.jspecify.annotations.Nullable;
+
+/** The path from one incarnation of a simulated node to a disk that the node has open. */
+final class SimulatedDiskPath implements VolatileCacheDevice {
+  private final SharedDisk disk;
+  private final NodeIncarnation life;
+  private final boolean isShortcut;
+  private final Optional<SimulatedDiskSessions> sessions;
+  private @Nullable Admission admission;
+  private Optional<ShutdownListener> shutdownListener = Optional.empty();
+  private boolean closed;
+
+  /**
+   * Whether an operator is adding the disk and the node has so far only checked that it is unused.
+   */
+  private boolean isOnlyProbed;
+
+  /** The node incarnation that has the disk open. */
+  interface NodeIncarnation {
+    SimulatedNode process();
+
+    /** Called before a request is submitted. Throws if the request is not allowed. */
+    void submits(String what, SharedDisk disk, long offset, long length);
+
+    /** Returns whether a request that has not yet reached the disk is lost. */
+    boolean getsLost();
+
+    /** Returns how many bytes of a write the disk stores. */
+    int takes(long offset, int bytes);
+
+    /** Returns whether a write that reported an error should take effect anyway. */
+    boolean isErrorWrong();
+
+    /** Returns whether the other nodes have continued without this node. */
+    boolean isOut();
+
+    /** Returns whether a request accesses client data on a member. */
+    boolean isData(String what, SharedDisk disk, long offset, long length);
+
+    /**
+     * Registers a request that may take effect from now until the returned action is run.
+     *
+     * @param since the time at which the node began to wait for the response
+     * @param changes the sectors of the disk that the request may modify
+     */
+    Runnable inFlight(SharedDisk disk, long since, SectorRange changes, boolean isData);
+
+    /** Runs the request when it reaches the disk. */
+    void sends(SharedDisk disk, Runnable request);
+
+    /** Returns whether disks are accessed through disk servers. */
+    boolean isRemote();
+
+    /** Returns whether the node is connected to the disk's server. */
+    boolean isConnectedTo(SharedDisk disk);
+
+    /** Returns the sessions for a new path, if the disk's server can terminate sessions. */
+    Optional<SimulatedDiskSessions> sessionsWith(SharedDisk disk);
+
+    /** Returns whether the disk is unreachable from this node. */
+    boolean isCutFrom(SharedDisk disk);
+
+    /** Returns whether the next request can be started without a thread. */
+    boolean takesStarts();
+
+    /**
+     * Returns whether a request that is started without a thread ends immediately as unfinished,
+     * because it would have to block.
+     */
+    boolean wouldWait();
+
+    /**
+     * Reports the completion of a request that was started without a thread. The callback runs on
+     * the single thread that reports completions.
+     */
+    void reportCompletion(Runnable end);
+
+    /** Returns the true simulation time in nanoseconds. */
+    long now();
+  }
+
+  /**
+   * Returns a path to a disk that an operator is adding. Until the node writes to the disk, reads
+   * do not count as reads of a member.
+   */
+  static SimulatedDiskPath incoming(SharedDisk disk, NodeIncarnation life) {
+    var path = new SimulatedDiskPath(disk, life, false);
+    path.isOnlyProbed = true;
+    return path;
+  }
+
+  SimulatedDiskPath(SharedDisk disk, NodeIncarnation life) {
+    this(disk, life, false);
+  }
+
+  private SimulatedDiskPath(SharedDisk disk, NodeIncarnation life, boolean isShortcut) {
+    this.disk = disk;
+    this.life = life;
+    this.isShortcut = isShortcut;
+    this.sessions = life.sessionsWith(disk);
+    disk.opened(this);
+  }
+
+  NodeIncarnation life() {
+    return life;
+  }
+
+  /** Returns whether {@link #admits} may be called. */
+  boolean isExpecting() {
+    return admission != null;
+  }
+
+  /**
+   * Runs the admission check on the disk that a new connection has reached, while all pending
+   * requests wait.
+   *
+   * @return whether the node accepts that disk as the expected disk
+   * @throws IOException if the disk's identity cannot be determined
+   */
+  boolean admits(SharedDisk found) throws IOException {
+    var visit = new SimulatedDiskPath(found, life, true);
+    visit.isOnlyProbed = true;
+    try {
+      requireNonNull(admission).check(visit);
+      return true;
+    } catch (WrongDiskException e) {
+      return false;
+    } finally {
+      visit.close();
+    }
+  }
+
+  @Override
+  public void setAdmission(Admission next) {
+    admission = next;
+  }
+
+  @Override
+  public boolean isConnected() {
+    return life.isConnectedTo(disk);
+  }
+
+  @Override
+  public void onShutdown(ShutdownListener listener) {
+    shutdownListener = Optional.of(listener);
+  }
+
+  /** Returns the listener through which a schedule announces a shutdown of the disk's server. */
+  Optional<ShutdownListener> shutdownListener() {
+    return shutdownListener;
+  }
+
+  @Override
+  public boolean isRemote() {
+    return life.isRemote();
+  }
+
+  @Override
+  public Optional<LostSessionRecovery> sessions() {
+    return sessions.map(LostSessionRecovery.class::cast);
+  }
+
+  /** Does nothing, because completed writes are lost only in a power cut, which kills all nodes. */
+  @Override
+  public void acknowledgeLoss() {}
+
+  private void run(String what, long offset, long length, SharedDisk.Effect effect)
+      throws IOException {
+    if (closed) {
+      throw new DeviceException(IoFailure.CLOSED, name() + " is closed");
+    }
+    if (Thread.currentThread().isInterrupted()) {
+      throw new InterruptedIOException("interrupted before sending a request to " + name());
+    }
+    var answered = new CompletableFuture<Void>();
+    submit(
+        life.now(),
+        what,
+        offset,
+        length,
+        effect,
+        failure -> {
+          if (failure == null) {
+            answered.complete(null);
+          } else {
+            answered.completeExceptionally(failure);
+          }
+        });
+    try {
+      Void _ = Uninterruptibles.getUninterruptibly(answered);
+    } catch (ExecutionException e) {
+      throw failure((IOException) e.getCause());
+    }
+  }
+
+  private static DeviceException failure(IOException cause) {
+    return new DeviceException(DeviceException.kindOf(cause), cause.getMessage(), cause);
+  }
+
+  /**
+   * Sends a request to the disk.
+   *
+   * @param since the time at which the node began to wait for the response
+   * @param answer called in the node's process, but not on one of its threads
+   */
+  private void submit(
+      long since,
+      String what,
+      long offset,
+      long length,
+      SharedDisk.Effect effect,
+      SharedDisk.ResultCallback answer) {
+    life.submits(what, disk, offset, length);
+    if (life.isCutFrom(disk) || sessions.filter(SimulatedDiskSessions::isAbandoned).isPresent()) {
+      disk.recordFailedRequest();
+      answer.with(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
+      return;
+    }
+    isOnlyProbed &= what.equals("read");
+    boolean isData = !isOnlyProbed && life.isData(what, disk, offset, length);
+    SectorRange changes =
+        length > 0 && !what.equals("read")
+            ? SectorRange.coveringBytes(offset, length)
+            : new SectorRange(0, 0);
+    Runnable returned = life.inFlight(disk, since, changes, isData);
+    SharedDisk.ResultCallback end =
+        failure -> {
+          returned.run();
+          life.process().inProcess(() -> answer.with(failure));
+        };
+    Optional<SimulatedDiskSessions.Request> inSession =
+        sessions.map(own -> own.new Request(changes, end));
+    disk.submit(
+        since,
+        changes,
+        effect,
+        () ->
+            life.isOut()
+                || life.getsLost()
+                || inSession.filter(SimulatedDiskSessions.Request::isDropped).isPresent(),
+        request -> {
+          if (isShortcut) {
+            request.run();
+          } else {
+            life.sends(disk, request);
+          }
+        },
+        inSession.isPresent() ? inSession.get() : end);
+  }
+
+  /**
+   * Starts a transfer. The disk accesses the caller's buffer directly, at the time it executes the
+   * request.
+   */
+  @Override
+  public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    return start(
+        batch,
+        transfer,
+        transfer.isWrite() ? "write" : "read",
+        offset,
+        buffer.remaining(),
+        storage -> {
+          if (transfer.isWrite()) {
+            Set<WriteOption> options =
+                transfer.isDurable() ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
+            write(storage, offset, copy(buffer), options);
+          } else {
+            storage.read(offset, buffer.duplicate());
+          }
+        });
+  }
+
+  @Override
+  public boolean startFlush(Batch batch, Transfer flush) {
+    return start(batch, flush, "flush", 0, 0, BlockDevice::flush);
+  }
+
+  private boolean start(
+      Batch batch,
+      Transfer transfer,
+      String what,
+      long offset,
+      int length,
+      SharedDisk.Effect effect) {
+    if (closed || !life.takesStarts()) {
+      return false;
+    }
+    long since = life.now();
+    batch.onSubmit(() -> {
+      if (!transfer.mayBegin() || life.wouldWait()) {
+        transfer.ended(Transfer.Outcome.UNFINISHED);
+        return;
+      }
+      submit(
+          since,
+          what,
+          offset,
+          length,
+          effect,
+          failure ->
+              life.reportCompletion(() ->
+                  transfer.ended(
+                      failure == null
+                          ? Transfer.Outcome.DONE
+                          : new Transfer.Failed(failure(failure)))));
+    });
+    return true;
+  }
+
+  private static byte[] copy(ByteBuffer from) {
+    byte[] data = new byte[from.remaining()];
+    from.duplicate().get(data);
+    return data;
+  }
+
+  private void write(SimDisk storage, long offset, byte[] data, Set<WriteOption> options)
+      throws IOException {
+    try {
+      storage.write(offset, ByteBuffer.wrap(data, 0, life.takes(offset, data.length)), options);
+    } catch (IOException e) {
+      if (life.isErrorWrong()) {
+        storage.corrupt(offset, data);
+      }
+      throw e;
+    }
+  }
+
+  @Override
+  public String name() {
+    return disk.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return disk.storage().sizeBytes();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return disk.storage().blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return disk.storage().features();
+  }
+
+  @Override
+  public void read(long offset, ByteBuffer into) throws IOException {
+    ByteBuffer read = ByteBuffer.allocate(into.remaining());
+    run("read", offset, into.remaining(), storage -> storage.read(offset, read));
+    into.put(read.flip());
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    byte[] data = copy(from);
+    run("write", offset, data.length, storage -> write(storage, offset, data, options));
+    from.position(from.limit());
+  }
+
+  @Override
+  public void flush() throws IOException {
+    run("flush", 0, 0, BlockDevice::flush);
+  }
+
+  @Override
+  public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    run("discard", offset, length, storage -> storage.discard(offset, length, options));
+  }
+
+  @Override
+  public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    run("zero", offset, length, storage -> storage.writeZeroes(offset, length, options));
+  }
+
+  @Override
+  public void close() {
+    closed = true;
+    disk.closed(this);
+  }
+}

@@ -1,0 +1,93 @@
+package io.mirrorctl.dlm.simulation;
+
+/**
+ * A fault that a simulation injects, or an operator action that it performs at an inconvenient
+ * time.
+ */
+enum SimulatedFaultType {
+  /** A node's process is killed, and restarts later. */
+  KILL,
+  /** A node's process is paused for a while. */
+  PAUSE,
+  /** A node cannot reach the ZooKeeper servers. */
+  CUT,
+  /** ZooKeeper expires a node's session. */
+  EXPIRE,
+  /** No node can reach the ZooKeeper servers. */
+  NO_SERVERS,
+  /** A node stops the array, and assembles it again later. */
+  STOP_ARRAY,
+  /** An operator makes a node leave the cluster, and the node rejoins immediately. */
+  LEAVE,
+  /** A disk is slow for all requests. */
+  SLOW_DISK,
+  /** All hosts and disks lose power. */
+  POWER_CUT,
+  /** A disk does not respond for a while. */
+  HANGING_DISK,
+  /** A disk does not respond for up to two minutes. */
+  SILENT_DISK,
+  /** A disk goes offline. */
+  LOST_DISK,
+  /** A disk cannot read or write some sectors. */
+  BAD_SECTORS,
+  /** A disk is very slow for some writes. */
+  WEAK_DISK,
+  /** A disk is very slow for some writes of client data. */
+  SLOW_DATA,
+  /** All disks go offline. */
+  NO_STORAGE,
+  /** All disks reject writes to some sectors. */
+  NO_SPACE,
+  /** Some sectors can be neither read nor written on any disk. */
+  BAD_EVERYWHERE,
+  /** Some sectors become unreadable on all disks, and a member is failed and rebuilt. */
+  LOST_SECTORS,
+  /** A node cannot reach a disk. */
+  LOST_PATH,
+  /** A node's requests reach a disk only after a delay of several seconds. */
+  CLOGGED_PATH,
+  /** A node temporarily loses its path to a disk server that other nodes can still reach. */
+  LOST_WAY,
+  /**
+   * Like {@link #LOST_WAY}, but for longer, possibly for several nodes or disks, and with disk
+   * servers that can terminate sessions.
+   */
+  CUT_WAY,
+  /** After an outage, a disk server exports a different disk for a while. */
+  OTHER_DISK,
+  /** An operator fails a member, and re-adds it later. */
+  FAIL_MEMBER,
+  /** An operator starts a check, which compares the members. */
+  CHECK,
+  /**
+   * An operator starts a check that repairs the copies that checksums prove corrupt. The array has
+   * checksums.
+   */
+  MEND,
+  /** A checksum page is corrupted on one disk. */
+  WRONG_PAGE,
+  /** Blocks that no client writes are corrupted on one member, and are read soon afterwards. */
+  CORRUPTION,
+  /** An operator turns checksums off, or on if they are off. */
+  SWITCH_CHECKSUMS,
+  /** An operator grows an array with checksums. */
+  MOVE_CHECKSUMS,
+  /** An operator immediately re-adds the faulty members. */
+  RE_ADD,
+  /** An operator adds a disk. */
+  ADD,
+  /** An operator removes a disk that is not in use. */
+  REMOVE,
+  /** An operator replaces a member. */
+  REPLACE,
+  /** An operator grows the array to use all of its disks. */
+  GROW,
+  /** All hosts crash around a membership change, and one returns with a single disk. */
+  BLACKOUT,
+  /**
+   * A disk is unreachable or full for a while, and often a second failure follows during its
+   * rebuild.
+   */
+  OUTAGE
+}

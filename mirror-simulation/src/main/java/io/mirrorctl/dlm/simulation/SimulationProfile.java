@@ -1,0 +1,547 @@
+package io.mirrorctl.dlm.simulation;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.*;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.BLACKOUT;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.CORRUPTION;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.MOVE_CHECKSUMS;
+import static io.mirrorctl.dlm.simulation.SimulatedFaultType.SWITCH_CHECKSUMS;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * A simulation scenario: the faults, workload and timing of a run. A seed produces the same run in
+ * a given profile, regardless of which other profiles exist.
+ *
+ * @param faults the faults to inject; a fault that is listed twice occurs twice as often
+ * @param moments the moments at which nodes are killed, paused or disconnected
+ * @param load the client workload
+ * @param pace the latencies, rates and timeouts
+ * @param isNew whether the array is new and needs an initial resync
+ * @param startsRequests whether clients and nodes start some requests in batches, without a thread
+ *     per request
+ */
+public record SimulationProfile(
+    String name,
+    ImmutableList<SimulatedFaultType> faults,
+    ImmutableList<Moment> moments,
+    Load load,
+    Pace pace,
+    boolean isNew,
+    boolean startsRequests) {
+
+  /**
+   * The workload of the clients.
+   *
+   * @param hotStripes the number of sectors per client that receive most requests
+   * @param stayMillis the time after which the requests move to another region
+   * @param restMicros the maximum pause of a client between two requests
+   * @param flushes the number of flushes per hundred requests
+   */
+  record Load(AccessPattern where, int hotStripes, int stayMillis, int restMicros, int flushes) {}
+
+  /**
+   * The latencies, rates and timeouts of a run.
+   *
+   * @param diskMicros the maximum latency of a disk, applied once to the request and once to the
+   *     response
+   * @param serverMicros the corresponding latency of the ZooKeeper servers
+   * @param slowestCopying the minimum rate at which a node copies, in bytes per second; the actual
+   *     rate is up to 128 times as high
+   * @param lastMillis how long the run continues after the last fault, which may still be waiting
+   *     for its trigger
+   * @param diskTimeoutMillis how long a disk may be unresponsive
+   */
+  record Pace(
+      int diskMicros,
+      int serverMicros,
+      int slowestCopying,
+      int lastMillis,
+      int diskTimeoutMillis) {}
+
+  /** The name suffix of the profiles in which requests are started in batches. */
+  private static final String BATCHED_SUFFIX = "-together";
+
+  /** The access pattern of the clients. */
+  enum AccessPattern {
+    /** All clients use the same region. */
+    TOGETHER,
+    /**
+     * All clients use the same region, and each client resends its writes before the first attempt
+     * has completed.
+     */
+    TWICE,
+    /** The clients of each node use a separate region, so that nodes do not set the same bits. */
+    APART,
+    /** Clients mostly use the region that is being copied between members. */
+    COPYING,
+    /**
+     * Like {@link #COPYING}, but each client is bound to one node and uses that node as soon as it
+     * has started the array.
+     */
+    AT_HOME,
+    /**
+     * All clients use the same region, plus a few sectors that any client may write because the
+     * array is coherent.
+     */
+    DISPUTED,
+    /** Like {@link #DISPUTED}, but clients write the shared sectors as one atomic block. */
+    ATOMIC;
+
+    /** Returns whether most requests go to the region that is being copied between members. */
+    boolean isCopying() {
+      return this == COPYING || this == AT_HOME;
+    }
+  }
+
+  private static final List<SimulatedFaultType> NODE_FAULTS =
+      List.of(KILL, KILL, PAUSE, PAUSE, CUT, EXPIRE, NO_SERVERS, STOP_ARRAY, SLOW_DISK, POWER_CUT);
+
+  private static final List<SimulatedFaultType> MEMBER_FAULTS =
+      List.of(HANGING_DISK, LOST_DISK, BAD_SECTORS, LOST_PATH, FAIL_MEMBER, FAIL_MEMBER, CHECK);
+
+  /** Nodes are killed, paused or disconnected from ZooKeeper, and the power fails. */
+  private static final SimulationProfile NODES =
+      new SimulationProfile(
+          "nodes",
+          ImmutableList.copyOf(NODE_FAULTS),
+          ImmutableList.of(Moment.REQUEST),
+          new Load(AccessPattern.TOGETHER, 3, 60_000, 20_000, 10),
+          new Pace(2000, 2000, 16 << 10, 0, 20_000),
+          false,
+          false);
+
+  /**
+   * In addition to the faults of {@link #NODES}, disks fail, hang, lose sectors or lose their path
+   * to a node.
+   */
+  private static final SimulationProfile MEMBERS =
+      NODES
+          .named("members")
+          .with(
+              ImmutableList.<SimulatedFaultType>builder()
+                  .addAll(NODE_FAULTS)
+                  .addAll(MEMBER_FAULTS)
+                  .add(RE_ADD)
+                  .build());
+
+  /** All disks disappear, run out of space or develop bad sectors simultaneously. */
+  private static final SimulationProfile STORAGE =
+      MEMBERS
+          .named("storage")
+          .with(
+              ImmutableList.of(
+                  NO_STORAGE,
+                  NO_STORAGE,
+                  NO_SPACE,
+                  BAD_EVERYWHERE,
+                  BAD_SECTORS,
+                  FAIL_MEMBER,
+                  FAIL_MEMBER))
+          .at(Moment.REQUEST, Moment.COPYING)
+          .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2));
+
+  /** The array has checksums, and nodes die or leave, disks are replaced, and the power fails. */
+  private static final SimulationProfile CHECKSUMS =
+      MEMBERS
+          .named("checksums")
+          .with(
+              ImmutableList.of(
+                  MEND,
+                  MEND,
+                  MEND,
+                  WRONG_PAGE,
+                  KILL,
+                  KILL,
+                  STOP_ARRAY,
+                  LEAVE,
+                  POWER_CUT,
+                  FAIL_MEMBER,
+                  ADD,
+                  REPLACE))
+          .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
+          .with(new Load(AccessPattern.APART, 10, 700, 40_000, 2))
+          .copyingAtLeast(1 << 20)
+          .continuingFor(2000);
+
+  /** The profiles in which each request has its own thread. */
+  private static final ImmutableList<SimulationProfile> THREAD_PER_REQUEST =
+      ImmutableList.of(
+          NODES,
+          MEMBERS,
+          // Nodes die during a write, a copy, a member change or a takeover.
+          MEMBERS
+              .named("takeovers")
+              .with(ImmutableList.of(KILL, KILL, KILL, PAUSE, CUT, EXPIRE, FAIL_MEMBER))
+              .at(Moment.WRITE, Moment.WRITE, Moment.COPYING, Moment.CHANGE, Moment.TAKEOVER)
+              .with(new Load(AccessPattern.APART, 10, 700, 8_000, 2)),
+          // ZooKeeper sessions expire, sometimes during a lease renewal.
+          NODES
+              .named("sessions")
+              .with(ImmutableList.of(EXPIRE, EXPIRE, CUT, PAUSE, PAUSE, NO_SERVERS))
+              .at(Moment.REQUEST, Moment.RENEWAL)
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2)),
+          // ZooKeeper responds slowly.
+          NODES
+              .named("slow-servers")
+              .with(ImmutableList.of(EXPIRE, CUT, CUT, CUT, PAUSE, KILL, NO_SERVERS))
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2))
+              .latencies(2000, 40_000),
+          // Clients write to the region that is being copied, and nodes die.
+          MEMBERS
+              .named("copying")
+              .with(ImmutableList.of(KILL, KILL, STOP_ARRAY, FAIL_MEMBER, FAIL_MEMBER, FAIL_MEMBER))
+              .at(Moment.WRITE, Moment.COPYING)
+              .with(new Load(AccessPattern.COPYING, 3, 30, 4_000, 2))
+              .latencies(10_000, 500)
+              .copyingAtLeast(128 << 10),
+          // The power fails repeatedly.
+          NODES
+              .named("power")
+              .with(ImmutableList.of(POWER_CUT, SLOW_DISK))
+              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 0)),
+          STORAGE,
+          // Nodes leave and rejoin a new array during its initial resync.
+          MEMBERS
+              .named("joining")
+              .with(ImmutableList.of(STOP_ARRAY, STOP_ARRAY, FAIL_MEMBER, WEAK_DISK))
+              .at(Moment.COPYING)
+              .with(new Load(AccessPattern.AT_HOME, 2, 300, 4_000, 2))
+              .onNewArray(),
+          // An operator adds, removes and replaces disks while nodes die.
+          MEMBERS
+              .named("disks")
+              .with(
+                  ImmutableList.of(
+                      ADD, ADD, REMOVE, REPLACE, REPLACE, FAIL_MEMBER, RE_ADD, KILL, KILL, CHECK))
+              .at(Moment.REQUEST, Moment.CHANGE, Moment.COPYING)
+              .with(new Load(AccessPattern.COPYING, 5, 300, 6_000, 2))
+              .copyingAtLeast(128 << 10),
+          // Some sectors cannot be read or written on any disk, and nodes die.
+          STORAGE
+              .named("failures")
+              .with(ImmutableList.of(BAD_EVERYWHERE, BAD_EVERYWHERE, KILL))
+              .at(Moment.WRITE)
+              .with(new Load(AccessPattern.TOGETHER, 16, 100, 8_000, 2)),
+          // Clients of several nodes write the same sectors, and nodes die or leave.
+          MEMBERS
+              .named("coherent")
+              .with(ImmutableList.of(KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, LEAVE, FAIL_MEMBER))
+              .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2)),
+          // The array grows under load, and nodes die.
+          MEMBERS
+              .named("growing")
+              .with(ImmutableList.of(GROW, GROW, GROW, KILL, KILL, PAUSE, STOP_ARRAY, FAIL_MEMBER))
+              .at(Moment.WRITE, Moment.CHANGE, Moment.COPYING)
+              .with(new Load(AccessPattern.TOGETHER, 10, 60_000, 8_000, 2)),
+          // Disks have bad sectors during a takeover.
+          STORAGE
+              .named("sectors")
+              .with(ImmutableList.of(BAD_SECTORS, BAD_SECTORS, KILL))
+              .at(Moment.REQUEST, Moment.TAKEOVER, Moment.TAKEOVER)
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .continuingFor(2500),
+          // Nodes die while a member is being rebuilt.
+          MEMBERS
+              .named("filling")
+              .with(ImmutableList.of(KILL))
+              .at(Moment.FILLING)
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .continuingFor(2500),
+          // Nodes start or run without a path to some disks.
+          MEMBERS
+              .named("paths")
+              .with(ImmutableList.of(POWER_CUT, LOST_PATH, LOST_PATH, LOST_PATH, FAIL_MEMBER))
+              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2)),
+          // After an outage, a disk server temporarily exports the wrong disk: an empty disk, a
+          // disk of another array, the other member, or an older snapshot.
+          MEMBERS
+              .named("exchanged")
+              .with(ImmutableList.of(OTHER_DISK, OTHER_DISK, OTHER_DISK, KILL, STOP_ARRAY))
+              .with(new Load(AccessPattern.APART, 10, 2000, 8_000, 2))
+              .continuingFor(8000),
+          // Requests reach a disk seconds late, while members are failed and re-added.
+          MEMBERS
+              .named("clogged")
+              .with(
+                  ImmutableList.of(
+                      CLOGGED_PATH,
+                      CLOGGED_PATH,
+                      CLOGGED_PATH,
+                      FAIL_MEMBER,
+                      RE_ADD,
+                      KILL,
+                      KILL,
+                      LEAVE))
+              .at(Moment.REQUEST, Moment.COPYING, Moment.CHANGE)
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .withDiskTimeout(100),
+          // Slow disks are failed and re-added while old requests are still in flight.
+          MEMBERS
+              .named("silence")
+              .with(
+                  ImmutableList.of(
+                      HANGING_DISK,
+                      WEAK_DISK,
+                      WEAK_DISK,
+                      SLOW_DISK,
+                      SLOW_DISK,
+                      FAIL_MEMBER,
+                      RE_ADD,
+                      RE_ADD,
+                      KILL))
+              .at(Moment.REQUEST, Moment.WRITE)
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .withDiskTimeout(100),
+          // Disks are unresponsive for up to two minutes, while nodes die, leave or lose their
+          // sessions.
+          MEMBERS
+              .named("hanging")
+              .with(ImmutableList.of(SILENT_DISK, SILENT_DISK, KILL, KILL, EXPIRE, CUT, LEAVE))
+              .at(Moment.RENEWAL)
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 60_000, 2))
+              .continuingFor(45_000),
+          // Clients of several nodes write the same sectors atomically, while nodes die or leave
+          // and the power fails.
+          MEMBERS
+              .named("atomic")
+              .with(
+                  ImmutableList.of(
+                      KILL, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, FAIL_MEMBER, POWER_CUT))
+              .at(Moment.WRITE, Moment.WRITE, Moment.TAKEOVER, Moment.COPYING)
+              .with(new Load(AccessPattern.ATOMIC, 3, 2000, 6_000, 2)),
+          // Some writes take seconds, and clients resend them in the meantime. Members fail, nodes
+          // die, and the power fails.
+          MEMBERS
+              .named("slow-writes")
+              .with(ImmutableList.of(SLOW_DATA, SLOW_DATA, SLOW_DATA, FAIL_MEMBER, KILL, POWER_CUT))
+              .at(Moment.REQUEST)
+              .with(new Load(AccessPattern.TWICE, 10, 300, 8_000, 2))
+              .continuingFor(4000),
+          MEMBERS
+              .named("lost-way")
+              .with(ImmutableList.of(LOST_WAY, LOST_WAY, LOST_WAY, LOST_WAY, KILL, FAIL_MEMBER))
+              .at(Moment.REQUEST, Moment.WRITE)
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2))
+              .withDiskTimeout(100)
+              .continuingFor(3000),
+          // Nodes lose their paths to disk servers for seconds, and other nodes have the servers
+          // terminate the sessions on those paths.
+          MEMBERS
+              .named("cut-way")
+              .with(ImmutableList.of(CUT_WAY, CUT_WAY, CUT_WAY, CUT_WAY, KILL, PAUSE, FAIL_MEMBER))
+              .at(Moment.REQUEST, Moment.WRITE)
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 20_000, 2))
+              .continuingFor(6000),
+          // Members are rebuilt while some sectors are unreadable on all disks, and nodes die.
+          MEMBERS
+              .named("rescue")
+              .with(ImmutableList.of(LOST_SECTORS, LOST_SECTORS, LOST_SECTORS, KILL, POWER_CUT))
+              .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 40_000, 2))
+              .continuingFor(5000),
+          CHECKSUMS,
+          // Data is corrupted while clients write, nodes die and members are replaced.
+          CHECKSUMS
+              .named("checksums-corruption")
+              .with(
+                  ImmutableList.of(
+                      CORRUPTION,
+                      CORRUPTION,
+                      CORRUPTION,
+                      CORRUPTION,
+                      MEND,
+                      KILL,
+                      KILL,
+                      LEAVE,
+                      ADD,
+                      REPLACE,
+                      REPLACE))
+              .with(new Load(AccessPattern.TOGETHER, 10, Integer.MAX_VALUE, 40_000, 2)),
+          // Checksums are turned on, turned off and moved while nodes die and join.
+          CHECKSUMS
+              .named("checksums-changes")
+              .with(
+                  ImmutableList.of(
+                      SWITCH_CHECKSUMS,
+                      SWITCH_CHECKSUMS,
+                      SWITCH_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MEND,
+                      KILL,
+                      KILL,
+                      KILL,
+                      STOP_ARRAY,
+                      POWER_CUT,
+                      FAIL_MEMBER))
+              .at(Moment.WRITE, Moment.CHANGE, Moment.CHANGE),
+          // Disks with checksums fail, and nodes are paused or lose their sessions.
+          CHECKSUMS
+              .named("checksums-errors")
+              .with(
+                  ImmutableList.of(
+                      MEND,
+                      MEND,
+                      MEND,
+                      BAD_SECTORS,
+                      BAD_EVERYWHERE,
+                      LOST_DISK,
+                      LOST_PATH,
+                      HANGING_DISK,
+                      PAUSE,
+                      EXPIRE,
+                      KILL,
+                      POWER_CUT)),
+          // No member fails in this profile, because data that was read after a power cut may exist
+          // on only one member.
+          MEMBERS
+              .named("coherent-power")
+              .with(
+                  ImmutableList.of(
+                      POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
+              .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 5)),
+          // Disks fail and return, nodes die during the rebuilds, and no operator intervenes.
+          MEMBERS
+              .named("unattended")
+              .with(
+                  ImmutableList.of(
+                      SimulatedFaultType.OUTAGE,
+                      SimulatedFaultType.OUTAGE,
+                      SimulatedFaultType.OUTAGE,
+                      KILL,
+                      LOST_PATH,
+                      STOP_ARRAY,
+                      POWER_CUT))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 100_000, 10))
+              .copyingAtLeast(64 << 10)
+              .continuingFor(8000),
+          // All hosts crash, one host returns with a single disk, and ZooKeeper may have been
+          // restored from a backup.
+          MEMBERS
+              .named("stale")
+              .with(ImmutableList.of(BLACKOUT))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 60_000, 10))
+              .copyingAtLeast(1 << 20));
+
+  /**
+   * All profiles. Each scenario appears twice: with a thread per request, and with batched
+   * requests.
+   */
+  public static final ImmutableList<SimulationProfile> ALL =
+      Stream.concat(
+              THREAD_PER_REQUEST.stream(),
+              THREAD_PER_REQUEST.stream()
+                  .map(profile ->
+                      profile.named(profile.name + BATCHED_SUFFIX).withBatchedRequests()))
+          .collect(toImmutableList());
+
+  /**
+   * Returns whether the array must regain full redundancy without an operator once the faults end.
+   */
+  boolean isUnattended() {
+    return faults.contains(SimulatedFaultType.OUTAGE);
+  }
+
+  /**
+   * Returns whether nodes re-add disks automatically. In the other profiles, the simulated operator
+   * re-adds disks almost immediately, which produces more races than the delayed automatic re-add.
+   */
+  boolean reAddsAutomatically() {
+    return isUnattended()
+        || faults.contains(LOST_WAY)
+        || faults.contains(CUT_WAY)
+        || faults.contains(OTHER_DISK);
+  }
+
+  /**
+   * Returns whether the clients or the array's range locks order the requests of different nodes.
+   */
+  WriteCoherenceMode coherence() {
+    return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC
+        ? WriteCoherenceMode.RANGE_LOCKS
+        : WriteCoherenceMode.CLIENTS;
+  }
+
+  /** Returns the default profile for a seed. */
+  public static SimulationProfile of(long seed) {
+    return ALL.get((int) Math.floorMod(seed, (long) ALL.size()));
+  }
+
+  /** Returns the profile with the given name, if there is one. */
+  public static Optional<SimulationProfile> find(String name) {
+    return ALL.stream().filter(profile -> profile.name.equals(name)).findFirst();
+  }
+
+  private SimulationProfile named(String other) {
+    return new SimulationProfile(other, faults, moments, load, pace, isNew, startsRequests);
+  }
+
+  private SimulationProfile with(ImmutableList<SimulatedFaultType> other) {
+    return new SimulationProfile(name, other, moments, load, pace, isNew, startsRequests);
+  }
+
+  private SimulationProfile at(Moment... other) {
+    return new SimulationProfile(
+        name, faults, ImmutableList.copyOf(other), load, pace, isNew, startsRequests);
+  }
+
+  private SimulationProfile with(Load other) {
+    return new SimulationProfile(name, faults, moments, other, pace, isNew, startsRequests);
+  }
+
+  private SimulationProfile with(Pace other) {
+    return new SimulationProfile(name, faults, moments, load, other, isNew, startsRequests);
+  }
+
+  private SimulationProfile onNewArray() {
+    return new SimulationProfile(name, faults, moments, load, pace, true, startsRequests);
+  }
+
+  private SimulationProfile withBatchedRequests() {
+    return new SimulationProfile(name, faults, moments, load, pace, isNew, true);
+  }
+
+  private SimulationProfile latencies(int disk, int server) {
+    return with(
+        new Pace(disk, server, pace.slowestCopying, pace.lastMillis, pace.diskTimeoutMillis));
+  }
+
+  private SimulationProfile copyingAtLeast(int bytesPerSecond) {
+    return with(
+        new Pace(
+            pace.diskMicros,
+            pace.serverMicros,
+            bytesPerSecond,
+            pace.lastMillis,
+            pace.diskTimeoutMillis));
+  }
+
+  private SimulationProfile continuingFor(int millis) {
+    return with(
+        new Pace(
+            pace.diskMicros,
+            pace.serverMicros,
+            pace.slowestCopying,
+            millis,
+            pace.diskTimeoutMillis));
+  }
+
+  private SimulationProfile withDiskTimeout(int millis) {
+    return with(
+        new Pace(pace.diskMicros, pace.serverMicros, pace.slowestCopying, pace.lastMillis, millis));
+  }
+
+  @Override
+  public String toString() {
+    return name;
+  }
+}
