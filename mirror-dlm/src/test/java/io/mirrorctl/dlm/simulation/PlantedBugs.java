@@ -236,8 +236,8 @@ final class PlantedBugs {
               "R24",
               "a flush does not reach every member",
               "core/array/internal/io/MemberWriteDispatcher",
-              "Durable.EVERYTHING, () -> {}, new ParallelMemberIo.Flush()).runUntilAcknowledgeable();",
-              "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).runUntilAcknowledgeable();"),
+              "Durable.EVERYTHING, () -> {}, new ParallelMemberIo.Flush())",
+              "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } })"),
           bug(
               "bit",
               "data is written before its bit is durable",
