@@ -441,7 +441,7 @@ final class ArrayJoin {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: the other nodes have rewritten the metadata that delayed writes of this node may have changed",
+        "{0}: the other nodes have rewritten the metadata, because late writes from this node may have changed it",
         name);
   }
 

@@ -133,7 +133,7 @@ final class SlotLocks implements ArrayTokenLock.Others {
       return SlotLockValue.decode(value.content());
     } catch (IllegalArgumentException e) {
       throw new IOException(
-          "the state of the node of slot %d cannot be read (%s): that node runs another version"
+          "cannot read the state of the node in slot %d (%s), because that node runs another version of mirrorctl"
               .formatted(slot, e.getMessage()),
           e);
     }

@@ -49,7 +49,7 @@ public final class BitmapReplacement {
     for (MirrorLeg leg : set.legs()) {
       if (!change.hasRoom(leg)) {
         throw ArrayException.failed(
-            "%s has no room for a bitmap of %d slots with chunks of %d bytes before its data; use larger chunks"
+            "%s has no room before its data for a bitmap of %d slots with chunks of %d bytes; use larger chunks"
                 .formatted(leg.member(), next.slots(), chunk));
       }
       if (!leg.member().badBlocks().isEmpty() && change.isOverLog(leg.member().superblock())) {

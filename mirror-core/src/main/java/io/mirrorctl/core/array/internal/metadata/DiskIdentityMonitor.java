@@ -271,7 +271,7 @@ public final class DiskIdentityMonitor {
         found = new Found(name, contents, before == null ? ticker.read() : before.since);
         LOG.log(
             Level.WARNING,
-            "{0} is not used: another disk has appeared there, with {1}",
+            "{0} is not used because another disk has appeared at that address; the disk has {1}",
             name,
             contents);
         events.accept(new ArrayEvent.OtherDisk(name, contents));
