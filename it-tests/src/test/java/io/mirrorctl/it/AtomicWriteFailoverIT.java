@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -87,7 +87,8 @@ class AtomicWriteFailoverIT {
   @Test
   void aWriteIsAllOrNothingWhicheverHeadDies() throws IOException, InterruptedException {
     var random = new SplittableRandom(1);
-    List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes)) {
       mapWithAtomicWrites(heads);
       List<Writer> writers = heads.luns().stream().map(Writer::new).toList();
@@ -125,14 +126,15 @@ class AtomicWriteFailoverIT {
       throws IOException, InterruptedException {
     int _ = heads.head(1).node().terminate();
     for (MultiHeadFixture.Lun lun : heads.luns()) {
-      change(heads, new TargetChange.Unmap(lun.target(), 0));
-      change(heads, TargetChange.Map.builder(lun.target(), lun.array()).atomic(true).build());
+      change(heads, new TargetChangeRequest.Unmap(lun.target(), 0));
+      change(
+          heads, TargetChangeRequest.Map.builder(lun.target(), lun.array()).atomic(true).build());
     }
     heads.head(1).node().restart();
     heads.awaitAllUp();
   }
 
-  private static void change(MultiHeadFixture heads, TargetChange change)
+  private static void change(MultiHeadFixture heads, TargetChangeRequest change)
       throws IOException, InterruptedException {
     var _ = heads.head(0).ask(new NodeRequest.ChangeTarget(change));
   }

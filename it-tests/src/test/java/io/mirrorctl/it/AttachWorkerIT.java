@@ -12,7 +12,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -242,7 +242,7 @@ class AttachWorkerIT {
         NbdDevice.attach(
             uri,
             NbdClientConfig.DEFAULT,
-            new AttachLock.Client(boot, "h2"),
+            new ExclusiveClientAttachLock.Client(boot, "h2"),
             false,
             StallTolerantClock.env());
     other.write(0, ByteBuffer.allocate(4096));

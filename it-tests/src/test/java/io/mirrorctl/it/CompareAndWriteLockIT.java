@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -86,7 +86,8 @@ class CompareAndWriteLockIT {
 
   /** Runs the count both on a coherent array and through the master alone. */
   private void count(int times) throws Exception {
-    List<TargetMode> modes = List.of(TargetMode.BALANCED, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(IscsiTargetMultipathMode.BALANCED, IscsiTargetMultipathMode.PROXY);
     var counters = new ArrayList<Counter>();
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes);
         var pool = Executors.newThreadPerTaskExecutor(Thread.ofPlatform().daemon().factory())) {

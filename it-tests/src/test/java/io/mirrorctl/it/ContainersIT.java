@@ -3,8 +3,8 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.soak.BlockWriteLedger;
-import io.mirrorctl.cli.soak.LedgerVerifyingReader;
-import io.mirrorctl.cli.soak.LedgerWriteClient;
+import io.mirrorctl.cli.soak.SoakVerifyingReader;
+import io.mirrorctl.cli.soak.SoakWriteClient;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.ContainerFaultInjector.Fault;
 import java.io.IOException;
@@ -100,7 +100,7 @@ class ContainersIT {
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, SESSION)) {
       try {
         nodes.awaitAll();
-        List<LedgerWriteClient> clients = strike(nodes, blows, length, random);
+        List<SoakWriteClient> clients = strike(nodes, blows, length, random);
         assertAllIsThere(nodes, clients);
         assertThat(nodes.logs()).doesNotContain("Linux AIO");
         stopCleanly(nodes);
@@ -130,31 +130,31 @@ class ContainersIT {
     Tool.of(command).run();
   }
 
-  private static List<LedgerWriteClient> strike(
+  private static List<SoakWriteClient> strike(
       ContainerNodes nodes, List<Fault> blows, Duration length, SplittableGenerator random)
       throws IOException, InterruptedException {
-    List<LedgerWriteClient> clients = new ArrayList<>();
+    List<SoakWriteClient> clients = new ArrayList<>();
     for (int i = 0; i < nodes.count(); i++) {
       var ledger = new BlockWriteLedger(i, nodes.count(), BLOCKS);
-      clients.add(new LedgerWriteClient(nodes, "ledger" + i, ledger, random.split()));
+      clients.add(new SoakWriteClient(nodes, "ledger" + i, ledger, random.split()));
     }
-    var reader = new LedgerVerifyingReader(nodes, clients, random.split());
+    var reader = new SoakVerifyingReader(nodes, clients, random.split());
     var trouble = new ContainerFaultInjector(nodes, SESSION, random.split());
     try {
       long end = System.nanoTime() + length.toNanos();
       for (int i = 0; i < blows.size() || System.nanoTime() < end; i++) {
         trouble.inject(blows.get(i < blows.size() ? i : random.nextInt(blows.size())));
         writeAndVerifyWithFio(nodes, random);
-        clients.forEach(LedgerWriteClient::rethrowFailure);
+        clients.forEach(SoakWriteClient::rethrowFailure);
         reader.rethrowFailure();
       }
-      for (LedgerWriteClient client : clients) {
+      for (SoakWriteClient client : clients) {
         client.stop();
       }
       reader.stop();
       return clients;
     } finally {
-      for (LedgerWriteClient client : clients) {
+      for (SoakWriteClient client : clients) {
         client.close();
       }
     }
@@ -201,10 +201,10 @@ class ContainersIT {
     return output.status() == 0;
   }
 
-  private static void assertAllIsThere(ContainerNodes nodes, List<LedgerWriteClient> clients)
+  private static void assertAllIsThere(ContainerNodes nodes, List<SoakWriteClient> clients)
       throws InterruptedException {
     nodes.await("the disks are in sync", () -> isInSync(nodes, 0));
-    for (LedgerWriteClient client : clients) {
+    for (SoakWriteClient client : clients) {
       System.out.printf("ContainersIT: %s%n", client.account());
       for (int node = 0; node < nodes.count(); node++) {
         int asked = node;
@@ -225,7 +225,7 @@ class ContainersIT {
     }
   }
 
-  private static boolean isRead(LedgerWriteClient client, int node) {
+  private static boolean isRead(SoakWriteClient client, int node) {
     try {
       client.check(node);
       return true;

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.hash.Hashing;
 import io.mirrorctl.cli.soak.BlockWriteLedger;
-import io.mirrorctl.cli.soak.LedgerWriteClient;
+import io.mirrorctl.cli.soak.SoakWriteClient;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.format.BitmapArea;
@@ -183,13 +183,13 @@ class DeadNodeRecoveryIT {
   private Left killBoth() throws IOException, InterruptedException {
     List<Path> files =
         TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
-    List<LedgerWriteClient> writers = new ArrayList<>();
+    List<SoakWriteClient> writers = new ArrayList<>();
     try (SharedArrayNodes nodes = SharedArrayNodes.start(directory, files, SESSION, 2)) {
       for (int i = 0; i < 2; i++) {
         var ledger = new BlockWriteLedger(i, 2, 512);
-        writers.add(new LedgerWriteClient(nodes, "ledger" + i, ledger, new SplittableRandom(i)));
+        writers.add(new SoakWriteClient(nodes, "ledger" + i, ledger, new SplittableRandom(i)));
       }
-      for (LedgerWriteClient writer : writers) {
+      for (SoakWriteClient writer : writers) {
         Awaitility.await().atMost(TestTimeout.AFTER).until(() -> writer.writes() > 300);
       }
       do { // The bits of a write are cleared a few seconds after the write.
@@ -213,7 +213,7 @@ class DeadNodeRecoveryIT {
       nodes.node(0).restart();
       nodes.node(1).restart();
       nodes.awaitAll();
-      for (LedgerWriteClient writer : writers) {
+      for (SoakWriteClient writer : writers) {
         writer.stop();
         writer.check(0);
         writer.check(1);
@@ -223,7 +223,7 @@ class DeadNodeRecoveryIT {
       assertEqualAndClean(files);
       return new Left(files, content);
     } finally {
-      for (LedgerWriteClient writer : writers) {
+      for (SoakWriteClient writer : writers) {
         writer.close();
       }
     }

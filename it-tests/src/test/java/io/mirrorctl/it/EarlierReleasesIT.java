@@ -16,8 +16,8 @@ import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -216,12 +216,13 @@ class EarlierReleasesIT {
       NodeProcess released = startHead(old, "n1", zookeeper, oldPortal);
       NodeProcess present = startHead(null, "n2", zookeeper, newPortal);
       String target = PlainInitiator.TARGET;
-      Optional<TargetMode> mode = Optional.of(TargetMode.ACTIVE_STANDBY).filter(_ -> together);
-      for (TargetChange change :
+      Optional<IscsiTargetMultipathMode> mode =
+          Optional.of(IscsiTargetMultipathMode.ACTIVE_STANDBY).filter(_ -> together);
+      for (TargetChangeRequest change :
           List.of(
-              new TargetChange.Create(target, mode),
-              new TargetChange.Map(target, "m"),
-              new TargetChange.Allow(target, TargetChange.ANY))) {
+              new TargetChangeRequest.Create(target, mode),
+              new TargetChangeRequest.Map(target, "m"),
+              new TargetChangeRequest.Allow(target, TargetChangeRequest.ANY))) {
         var _ = ClusterNodes.ask(released, new NodeRequest.ChangeTarget(change));
       }
       try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {

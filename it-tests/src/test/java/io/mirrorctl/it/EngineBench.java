@@ -1,6 +1,6 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.cli.bench.Bench;
+import io.mirrorctl.cli.bench.MirrorBenchmark;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -24,14 +24,14 @@ public final class EngineBench {
   public static void main(String[] args) throws IOException {
     long size = Long.parseLong(args[0]);
     Path[] members = Arrays.stream(args).skip(1).map(Path::of).toArray(Path[]::new);
-    var bench = new Bench(Env.system());
+    var bench = new MirrorBenchmark(Env.system());
     SplittableGenerator random = Env.seeded(1);
     try (LocalMirror mirror = LocalMirror.assemble(members);
         var in = new Scanner(System.in, StandardCharsets.UTF_8)) {
       System.out.println("ready");
       while (in.hasNext()) {
-        var kind = Bench.Load.Kind.valueOf(in.next().toUpperCase(Locale.ROOT));
-        var load = new Bench.Load(kind, in.nextInt(), in.nextInt());
+        var kind = MirrorBenchmark.Load.Kind.valueOf(in.next().toUpperCase(Locale.ROOT));
+        var load = new MirrorBenchmark.Load(kind, in.nextInt(), in.nextInt());
         Duration turn = Duration.ofSeconds(in.nextLong());
         System.out.println(Math.round(bench.rate(mirror.device(), size, load, turn, random)));
       }

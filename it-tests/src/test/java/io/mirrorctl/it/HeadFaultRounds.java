@@ -1,7 +1,7 @@
 package io.mirrorctl.it;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -51,7 +51,7 @@ final class HeadFaultRounds {
       throws IOException, InterruptedException {
     var luns = new ArrayList<SharedLun>();
     try (MultiHeadFixture heads =
-        MultiHeadFixture.start(directory, List.of(TargetMode.values()), SMALL)) {
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.values()), SMALL)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(SharedLun.connect(heads, lun));
       }

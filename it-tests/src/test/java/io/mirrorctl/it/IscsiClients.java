@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -48,12 +48,12 @@ final class IscsiClients implements CrashClients {
   }
 
   private static void offer(ServedArray array) throws IOException, InterruptedException {
-    change(array, new TargetChange.Create(TARGET));
-    change(array, new TargetChange.Map(TARGET, ServedArray.NAME));
-    change(array, new TargetChange.Allow(TARGET, TargetChange.ANY));
+    change(array, new TargetChangeRequest.Create(TARGET));
+    change(array, new TargetChangeRequest.Map(TARGET, ServedArray.NAME));
+    change(array, new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
   }
 
-  private static void change(ServedArray array, TargetChange change)
+  private static void change(ServedArray array, TargetChangeRequest change)
       throws IOException, InterruptedException {
     array.ask(new NodeRequest.ChangeTarget(change));
   }

@@ -10,7 +10,7 @@ import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -46,7 +46,7 @@ class IscsiHeadFailoverIT {
         MemberFiles.assemble(ARRAY, disks));
   }
 
-  private static void change(NodeProcess node, TargetChange change)
+  private static void change(NodeProcess node, TargetChangeRequest change)
       throws IOException, InterruptedException {
     var _ = new NodeClient(node.ready().socket()).ask(new NodeRequest.ChangeTarget(change));
   }
@@ -91,9 +91,9 @@ class IscsiHeadFailoverIT {
         NodeProcess n2 = node("n2", second.port())) {
       String portal = n1.ready().fields().get("iscsi");
       assertThat(n2.ready().fields()).containsEntry("iscsi", "").containsEntry("iscsi-head", "n1");
-      change(n1, new TargetChange.Create(TARGET));
-      change(n1, new TargetChange.Map(TARGET, ARRAY));
-      change(n1, new TargetChange.Allow(TARGET, TargetChange.ANY));
+      change(n1, new TargetChangeRequest.Create(TARGET));
+      change(n1, new TargetChangeRequest.Map(TARGET, ARRAY));
+      change(n1, new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
 
       var written = new AcknowledgedWrites();
       try (PlainInitiator initiator = PlainInitiator.login(Endpoint.parse(portal))) {

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetRecord.Proof;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -58,18 +58,19 @@ class IscsiIT {
     members = TestArrayCreator.create(directory, 72 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     array = ServedArray.start(directory, members, "--iscsi", "127.0.0.1:0");
     portal = array.node().ready().fields().get("iscsi");
-    change(new TargetChange.Create(TARGET));
-    change(TargetChange.Map.builder(TARGET, ServedArray.NAME).thin(true).atomic(true).build());
-    change(new TargetChange.Allow(TARGET, TargetChange.ANY));
+    change(new TargetChangeRequest.Create(TARGET));
     change(
-        new TargetChange.Allow(
+        TargetChangeRequest.Map.builder(TARGET, ServedArray.NAME).thin(true).atomic(true).build());
+    change(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
+    change(
+        new TargetChangeRequest.Allow(
             TARGET,
             GUARDED,
             Optional.of(new Proof("host", secret("secret-of-host"))),
             Optional.of(new Proof("disks", secret("secret-of-disks")))));
   }
 
-  private static void change(TargetChange change) throws IOException, InterruptedException {
+  private static void change(TargetChangeRequest change) throws IOException, InterruptedException {
     array.ask(new NodeRequest.ChangeTarget(change));
   }
 

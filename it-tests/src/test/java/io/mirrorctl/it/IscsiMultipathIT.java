@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -67,11 +67,11 @@ class IscsiMultipathIT {
   }
 
   private static void offer(ServedArray array) throws IOException, InterruptedException {
-    for (TargetChange change :
+    for (TargetChangeRequest change :
         List.of(
-            new TargetChange.Create(TARGET),
-            new TargetChange.Map(TARGET, ServedArray.NAME),
-            new TargetChange.Allow(TARGET, TargetChange.ANY))) {
+            new TargetChangeRequest.Create(TARGET),
+            new TargetChangeRequest.Map(TARGET, ServedArray.NAME),
+            new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
       array.ask(new NodeRequest.ChangeTarget(change));
     }
   }

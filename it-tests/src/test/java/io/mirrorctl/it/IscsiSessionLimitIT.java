@@ -7,7 +7,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.nio.file.Path;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
@@ -26,9 +26,12 @@ class IscsiSessionLimitIT {
             ServedArray.start(
                 directory, members, "--iscsi", "127.0.0.1:0", "--iscsi-sessions", "70");
         Closer sessions = Closer.create()) {
-      array.ask(new NodeRequest.ChangeTarget(new TargetChange.Create(TARGET)));
-      array.ask(new NodeRequest.ChangeTarget(new TargetChange.Map(TARGET, ServedArray.NAME)));
-      array.ask(new NodeRequest.ChangeTarget(new TargetChange.Allow(TARGET, TargetChange.ANY)));
+      array.ask(new NodeRequest.ChangeTarget(new TargetChangeRequest.Create(TARGET)));
+      array.ask(
+          new NodeRequest.ChangeTarget(new TargetChangeRequest.Map(TARGET, ServedArray.NAME)));
+      array.ask(
+          new NodeRequest.ChangeTarget(
+              new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY)));
       Endpoint portal = Endpoint.parse(array.node().ready().fields().get("iscsi"));
 
       for (int isid = 1; isid <= 70; isid++) {

@@ -12,9 +12,9 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.nio.file.Files;
@@ -54,7 +54,8 @@ final class MultiHeadFixture implements AutoCloseable {
   private final @Nullable ReleasedProgram second;
 
   /** LUN 0 of a target. */
-  record Lun(TargetMode mode, String array, List<Path> files, List<FencingDisk> disks) {
+  record Lun(
+      IscsiTargetMultipathMode mode, String array, List<Path> files, List<FencingDisk> disks) {
     String target() {
       return "iqn.2026-01.com.example:" + array;
     }
@@ -137,7 +138,7 @@ final class MultiHeadFixture implements AutoCloseable {
       return new NodeClient(node.ready().socket()).ask(request);
     }
 
-    HeadsStatus status() throws IOException, InterruptedException {
+    IscsiHeadsStatus status() throws IOException, InterruptedException {
       return ask(new NodeRequest.Heads());
     }
 
@@ -184,7 +185,7 @@ final class MultiHeadFixture implements AutoCloseable {
 
     /** Returns whether this node reports that both nodes serve all LUNs. */
     private boolean seesAllUp() throws IOException, InterruptedException {
-      HeadsStatus now = status();
+      IscsiHeadsStatus now = status();
       return isLinked()
           && now.state().equals("ha")
           && now.luns().stream().allMatch(lun -> lun.master().isPresent());
@@ -214,11 +215,14 @@ final class MultiHeadFixture implements AutoCloseable {
   }
 
   private MultiHeadFixture(
-      Path directory, List<TargetMode> modes, long diskBytes, @Nullable ReleasedProgram second)
+      Path directory,
+      List<IscsiTargetMultipathMode> modes,
+      long diskBytes,
+      @Nullable ReleasedProgram second)
       throws IOException, InterruptedException {
     this.directory = directory;
     this.second = second;
-    for (TargetMode mode : modes) {
+    for (IscsiTargetMultipathMode mode : modes) {
       String name = mode.name().toLowerCase(Locale.ROOT).replace('_', '-');
       List<Path> files =
           MemberFiles.createShared(
@@ -238,19 +242,21 @@ final class MultiHeadFixture implements AutoCloseable {
    *
    * @param directory for all files; its path must be short enough for a socket
    */
-  static MultiHeadFixture start(Path directory, List<TargetMode> modes)
+  static MultiHeadFixture start(Path directory, List<IscsiTargetMultipathMode> modes)
       throws IOException, InterruptedException {
     return start(directory, modes, DISK_BYTES);
   }
 
   /** Starts both nodes, with disks of the given size. */
-  static MultiHeadFixture start(Path directory, List<TargetMode> modes, long diskBytes)
+  static MultiHeadFixture start(
+      Path directory, List<IscsiTargetMultipathMode> modes, long diskBytes)
       throws IOException, InterruptedException {
     return start(new MultiHeadFixture(directory, modes, diskBytes, null));
   }
 
   /** Starts both nodes, with the second node running an earlier release. */
-  static MultiHeadFixture start(Path directory, List<TargetMode> modes, ReleasedProgram second)
+  static MultiHeadFixture start(
+      Path directory, List<IscsiTargetMultipathMode> modes, ReleasedProgram second)
       throws IOException, InterruptedException {
     return start(new MultiHeadFixture(directory, modes, DISK_BYTES, second));
   }
@@ -276,14 +282,15 @@ final class MultiHeadFixture implements AutoCloseable {
   private void offer() throws IOException, InterruptedException {
     for (int i = 0; i < luns.size(); i++) {
       Lun lun = luns.get(i);
-      change(0, new TargetChange.Create(lun.target(), Optional.of(lun.mode())));
-      change(i % 2, new TargetChange.Map(lun.target(), lun.array()));
-      change(1, new TargetChange.Allow(lun.target(), TargetChange.ANY));
+      change(0, new TargetChangeRequest.Create(lun.target(), Optional.of(lun.mode())));
+      change(i % 2, new TargetChangeRequest.Map(lun.target(), lun.array()));
+      change(1, new TargetChangeRequest.Allow(lun.target(), TargetChangeRequest.ANY));
     }
     awaitAllUp();
   }
 
-  private void change(int head, TargetChange change) throws IOException, InterruptedException {
+  private void change(int head, TargetChangeRequest change)
+      throws IOException, InterruptedException {
     var _ = heads.get(head).ask(new NodeRequest.ChangeTarget(change));
   }
 

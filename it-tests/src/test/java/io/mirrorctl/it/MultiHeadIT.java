@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -39,7 +39,8 @@ class MultiHeadIT {
 
   @Test
   void aHeadWithoutTheArrayServesItByProxy() throws IOException, InterruptedException {
-    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, List.of(TargetMode.PROXY))) {
+    try (MultiHeadFixture heads =
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.PROXY))) {
       MultiHeadFixture.Lun lun = heads.luns().getFirst();
       List<String> portals = heads.portals(0);
       heads.head(0).stopArray(lun);
@@ -58,7 +59,8 @@ class MultiHeadIT {
   @Test
   void anInitiatorAtAHeadWithoutTheArrayIsNotifiedOfAGrow()
       throws IOException, InterruptedException {
-    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, List.of(TargetMode.PROXY))) {
+    try (MultiHeadFixture heads =
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.PROXY))) {
       MultiHeadFixture.Lun lun = heads.luns().getFirst();
       long small = 8 << 20;
       heads.head(1).resize(lun, small);
@@ -98,7 +100,8 @@ class MultiHeadIT {
    */
   @Test
   void commandsOfAnyLengthGoThroughEachHead() throws IOException, InterruptedException {
-    List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, 40 << 20)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         for (int head = 0; head < 2; head++) {
@@ -126,7 +129,8 @@ class MultiHeadIT {
   /** During an upgrade, only one of the heads runs the new release. */
   @Test
   void aHeadServesBesideOneOfAnEarlierRelease() throws IOException, InterruptedException {
-    List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
     ReleasedProgram earlier = ReleasedProgram.of(ReleasedProgram.SECOND);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, earlier)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
@@ -170,7 +174,7 @@ class MultiHeadIT {
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =
-        MultiHeadFixture.start(directory, List.of(TargetMode.ACTIVE_ACTIVE))) {
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE))) {
       List<String> portals = heads.portals(0);
       String found = Tool.of("iscsi-ls", "iscsi://" + portals.get(0)).run().out();
       assertThat(found).contains(portals.get(0) + ",1", portals.get(1) + ",2");
@@ -180,7 +184,8 @@ class MultiHeadIT {
   @Tag("nightly")
   @Test
   void libiscsisTestsFindOneDiskBehindTwoHeads() throws IOException, InterruptedException {
-    List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         for (int first = 0; first < 2; first++) {

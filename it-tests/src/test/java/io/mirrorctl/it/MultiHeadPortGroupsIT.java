@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -91,7 +91,8 @@ class MultiHeadPortGroupsIT {
   @Test
   void bothNodesReportTheSameGroupsAfterAMasterChangeAndANodeFailure()
       throws IOException, InterruptedException {
-    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, List.of(TargetMode.values()))) {
+    try (MultiHeadFixture heads =
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.values()))) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         compareChoices(heads, lun);
       }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.IscsiConfig;
 import io.mirrorctl.iscsi.IscsiServer;
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LogicalUnitProperties;
@@ -17,7 +17,7 @@ import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -44,7 +44,7 @@ class PortGroupsIT {
   private IscsiServer first;
   private IscsiServer second;
 
-  private record OneTarget(ScsiTarget target, int group) implements TargetDirectory {
+  private record OneTarget(ScsiTarget target, int group) implements IscsiTargetLookup {
     @Override
     public List<Offer> offersFor(String initiator) {
       return List.of(new Offer(TARGET, group, List.of(), Optional.empty()));
@@ -61,7 +61,7 @@ class PortGroupsIT {
     Env env = Env.system();
     var target = new ScsiTarget(TARGET);
     var shape = new LogicalUnitProperties(new UUID(1, 2), "lun", 512, 4096, false, false, false);
-    var state = LunState.open(new NoOpLunStore(), 1, env);
+    var state = LunRecordAccessor.open(new NoOpLunStore(), 1, env);
     target.map(0, new LogicalUnit(disk, shape, state, heads, env));
     first = serve(target, 1, env);
     second = serve(target, 2, env);

@@ -1,7 +1,7 @@
 package io.mirrorctl.it;
 
 import com.google.common.collect.Sets;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -50,8 +50,11 @@ class PreemptedHostsIT {
 
   private void run(List<HeadFault> troubles) throws IOException, InterruptedException {
     var luns = new ArrayList<ReservedLun>();
-    List<TargetMode> modes =
-        List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.ACTIVE_STANDBY, TargetMode.PROXY);
+    List<IscsiTargetMultipathMode> modes =
+        List.of(
+            IscsiTargetMultipathMode.ACTIVE_ACTIVE,
+            IscsiTargetMultipathMode.ACTIVE_STANDBY,
+            IscsiTargetMultipathMode.PROXY);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(ReservedLun.connect(heads, lun));

@@ -5,7 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.it.LibiscsiSession.Answer;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -31,7 +31,7 @@ class SanitizeFailoverIT {
   @Test
   void theSurvivingHeadCompletesAnInterruptedSanitize() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =
-        MultiHeadFixture.start(directory, List.of(TargetMode.ACTIVE_ACTIVE))) {
+        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE))) {
       MultiHeadFixture.Lun lun = heads.luns().getFirst();
       int done;
       try (LibiscsiSession session = login(heads, 0, lun)) {

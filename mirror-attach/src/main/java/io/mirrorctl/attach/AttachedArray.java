@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -143,7 +143,7 @@ public record AttachedArray(
     if (trouble.isEmpty()) {
       return AttachmentStatus.State.SERVING;
     }
-    return trouble.contains(AttachLock.PERMANENT_REFUSAL)
+    return trouble.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)
         ? AttachmentStatus.State.FAILED
         : AttachmentStatus.State.WAITING_FOR_NODE;
   }
@@ -259,7 +259,7 @@ public record AttachedArray(
     }
     for (MountPoint mount : mounts) {
       try {
-        HostProgram.run("umount", mount.path().toString());
+        ExternalProgramRunner.run("umount", mount.path().toString());
       } catch (IOException e) {
         Optional<String> user = OpenFileProcessFinder.first(List.of(mount.path()));
         throw new CommandException(
@@ -310,13 +310,13 @@ public record AttachedArray(
     List<Path> parts = BlockDeviceBackend.withPartitions(device.get());
     if (mounts.isEmpty() ? exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
       // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
-      HostProgram.run("sync");
+      ExternalProgramRunner.run("sync");
     }
     for (Path mount : mounts) {
-      HostProgram.run("sync", "-f", mount.toString());
+      ExternalProgramRunner.run("sync", "-f", mount.toString());
     }
     for (Path part : parts) {
-      HostProgram.run("sync", part.toString());
+      ExternalProgramRunner.run("sync", part.toString());
     }
   }
 
@@ -448,7 +448,7 @@ public record AttachedArray(
             left.get().via.abort(directory(name), left.get().device, env);
           }
           for (MountPoint mount : left.get().mountPoints()) {
-            HostProgram.run("umount", "--lazy", mount.path().toString());
+            ExternalProgramRunner.run("umount", "--lazy", mount.path().toString());
           }
           left.get().disconnect(force, env);
           deleteFiles();

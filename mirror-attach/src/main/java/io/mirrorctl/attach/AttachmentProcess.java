@@ -42,17 +42,17 @@ public final class AttachmentProcess {
    * @param notes receives the reason if the background process has to wait
    * @throws CommandException if the background process fails, with its error message
    */
-  public static void start(Attachment.Request request, Consumer<String> notes)
+  public static void start(BlockDeviceAttachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
     String name = request.array();
-    Path directory = Attachment.makeDirectory(name);
+    Path directory = BlockDeviceAttachment.makeDirectory(name);
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
     // The new process inherits the I/O flusher flag of this thread.
     boolean _ = IoFlusherThreadFlag.markCurrentThread();
     try {
       Process process =
-          HostProgram.builder(command(request))
+          ExternalProgramRunner.builder(command(request))
               .directory(
                   new File(
                       // Use the root directory, so that the process does not prevent the current
@@ -84,7 +84,7 @@ public final class AttachmentProcess {
     String told = "";
     while (!said.ready() && !process.waitFor(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS)) {
       String last = Files.readString(log).lines().reduce("", (_, line) -> line);
-      int from = last.indexOf(Attachment.WAITS);
+      int from = last.indexOf(BlockDeviceAttachment.WAITS);
       if (from >= 0 && !last.equals(told)) {
         notes.accept(last.substring(from));
         told = last;
@@ -111,7 +111,7 @@ public final class AttachmentProcess {
    * Returns the command line, which starts the process in its own session so that it outlives the
    * terminal.
    */
-  private static List<String> command(Attachment.Request request) {
+  private static List<String> command(BlockDeviceAttachment.Request request) {
     List<String> command =
         new ArrayList<>(
             List.of("attach", request.array(), "--foreground", "--via", request.via().name()));

@@ -34,7 +34,7 @@ public enum BlockDeviceBackend {
         try {
           Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
         } catch (IOException e) {
-          HostProgram.run("nbd-client", "-d", device.toString());
+          ExternalProgramRunner.run("nbd-client", "-d", device.toString());
           throw e;
         }
         return device;
@@ -62,7 +62,7 @@ public enum BlockDeviceBackend {
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
       if (device.isPresent() && owns(directory, device.get())) {
-        HostProgram.run("nbd-client", "-d", device.get().toString());
+        ExternalProgramRunner.run("nbd-client", "-d", device.get().toString());
       }
     }
 
@@ -73,13 +73,13 @@ public enum BlockDeviceBackend {
 
     @Override
     boolean isAvailable() {
-      return HostProgram.exists("nbd-client") && isLoaded();
+      return ExternalProgramRunner.exists("nbd-client") && isLoaded();
     }
 
     private boolean isLoaded() {
-      if (!Files.exists(Path.of("/dev/nbd0")) && HostProgram.exists("modprobe")) {
+      if (!Files.exists(Path.of("/dev/nbd0")) && ExternalProgramRunner.exists("modprobe")) {
         try {
-          HostProgram.run("modprobe", "nbd");
+          ExternalProgramRunner.run("modprobe", "nbd");
         } catch (IOException e) {
           return false;
         }
@@ -112,7 +112,7 @@ public enum BlockDeviceBackend {
         server.serve(FuseChannel.mount(file));
         learnSize(file);
         String device =
-            HostProgram.run(
+            ExternalProgramRunner.run(
                 "losetup",
                 "--find",
                 "--show",
@@ -132,7 +132,7 @@ public enum BlockDeviceBackend {
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
       learnSize(directory.resolve(FILE));
-      HostProgram.run("losetup", "--set-capacity", device.toString());
+      ExternalProgramRunner.run("losetup", "--set-capacity", device.toString());
     }
 
     @Override
@@ -146,7 +146,7 @@ public enum BlockDeviceBackend {
     // A loop device uses the file size that the kernel has cached, and only a stat refreshes that
     // size.
     private void learnSize(Path file) throws IOException {
-      HostProgram.run("stat", file.toString());
+      ExternalProgramRunner.run("stat", file.toString());
     }
 
     // The device is found through its backing file, even if no process has recorded the device's
@@ -166,7 +166,7 @@ public enum BlockDeviceBackend {
       }
       if (MountPoint.exists(file)) {
         List<String> unmount = force ? List.of("umount", "--lazy") : List.of("umount");
-        HostProgram.run(
+        ExternalProgramRunner.run(
             Stream.concat(unmount.stream(), Stream.of(file.toString())).toArray(String[]::new));
       }
     }
@@ -177,14 +177,16 @@ public enum BlockDeviceBackend {
       if (MountPoint.exists(file)) {
         // The forced unmount aborts the FUSE connection, although the loop device makes the unmount
         // itself fail.
-        var _ = HostProgram.runUnchecked("umount", "--force", "--no-canonicalize", file.toString());
+        var _ =
+            ExternalProgramRunner.runUnchecked(
+                "umount", "--force", "--no-canonicalize", file.toString());
       }
     }
 
     // If the loop device is open, the kernel removes it when the last program closes it.
     private void release(Path loop) throws IOException {
       try {
-        HostProgram.run("losetup", "--detach", loop.toString());
+        ExternalProgramRunner.run("losetup", "--detach", loop.toString());
       } catch (IOException e) {
         // If there is no backing file, the kernel has just removed the device.
         if (!file(loop).isEmpty()) {

@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.US_ASCII;
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
@@ -47,10 +47,10 @@ final class KernelNbd {
       throws IOException {
     // FUA is not offered, so the kernel emulates a FUA write with a write and a flush.
     int flags =
-        Nbd.FLAG_HAS_FLAGS
-            | Nbd.FLAG_SEND_FLUSH
-            | Nbd.FLAG_SEND_WRITE_ZEROES
-            | (geometry.discards() ? Nbd.FLAG_SEND_TRIM : 0);
+        NbdProtocolConstants.FLAG_HAS_FLAGS
+            | NbdProtocolConstants.FLAG_SEND_FLUSH
+            | NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES
+            | (geometry.discards() ? NbdProtocolConstants.FLAG_SEND_TRIM : 0);
     ByteBuffer descriptor =
         attribute(SOCKET_DESCRIPTOR, buffer(4).putInt(requests.descriptor()).flip());
     ByteBuffer settings =

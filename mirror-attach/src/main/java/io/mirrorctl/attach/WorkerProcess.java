@@ -3,11 +3,11 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Splitter;
-import io.mirrorctl.attach.worker.ControlChannel;
+import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
 import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.EOFException;
@@ -42,11 +42,11 @@ final class WorkerProcess {
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
 
   private final Process process;
-  private final ControlChannel channel;
+  private final SupervisorWorkerChannel channel;
   private final List<Path> files;
   private final List<String> command;
 
-  private WorkerProcess(Process process, ControlChannel channel, List<Path> files)
+  private WorkerProcess(Process process, SupervisorWorkerChannel channel, List<Path> files)
       throws IOException {
     this.process = process;
     this.channel = channel;
@@ -82,13 +82,13 @@ final class WorkerProcess {
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(UnixDomainSocketAddress.of(socket));
       Process process =
-          HostProgram.builder(command)
+          ExternalProgramRunner.builder(command)
               .redirectErrorStream(false)
               .inheritIO()
               .redirectOutput(ProcessBuilder.Redirect.DISCARD)
               .start();
       var ready = Await.start(env.io(), () -> handshake(process, listener, config));
-      Background.onSuccess(process.onExit(), _ -> stopAccepting(listener));
+      BackgroundTasks.onSuccess(process.onExit(), _ -> stopAccepting(listener));
       Future<?> timeout = env.after(START_TIMEOUT, () -> kill(process.toHandle()));
       try {
         return Await.joined(ready);
@@ -116,11 +116,11 @@ final class WorkerProcess {
 
   private static WorkerProcess handshake(
       Process process, ServerSocketChannel listener, WorkerConfig config) throws IOException {
-    var channel = new ControlChannel(listener.accept());
+    var channel = new SupervisorWorkerChannel(listener.accept());
     try {
-      channel.send(ControlChannel.Type.CONFIGURE, config.encode());
-      ControlChannel.Message reply = channel.receive();
-      if (reply.type() != ControlChannel.Type.READY) {
+      channel.send(SupervisorWorkerChannel.Type.CONFIGURE, config.encode());
+      SupervisorWorkerChannel.Message reply = channel.receive();
+      if (reply.type() != SupervisorWorkerChannel.Type.READY) {
         throw new IOException(reply.text());
       }
       return new WorkerProcess(process, channel, reply.text().lines().map(Path::of).toList());
@@ -154,9 +154,10 @@ final class WorkerProcess {
   int serve(
       int preferredNode,
       CompletableFuture<?> detachRequested,
-      Consumer<ControlChannel.Message> reports) {
-    channel.send(ControlChannel.Type.SERVE, Integer.toString(preferredNode));
-    Background.onSuccess(detachRequested, _ -> channel.send(ControlChannel.Type.DETACH, ""));
+      Consumer<SupervisorWorkerChannel.Message> reports) {
+    channel.send(SupervisorWorkerChannel.Type.SERVE, Integer.toString(preferredNode));
+    BackgroundTasks.onSuccess(
+        detachRequested, _ -> channel.send(SupervisorWorkerChannel.Type.DETACH, ""));
     try {
       while (true) {
         reports.accept(channel.receive());
@@ -171,7 +172,7 @@ final class WorkerProcess {
 
   /** Asks the worker to exit, kills it if it does not, and waits until it has exited. */
   void stop() {
-    channel.send(ControlChannel.Type.STOP, "");
+    channel.send(SupervisorWorkerChannel.Type.STOP, "");
     process
         .onExit()
         .completeOnTimeout(process, STOP_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)

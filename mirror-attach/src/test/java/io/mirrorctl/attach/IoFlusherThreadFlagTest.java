@@ -50,7 +50,7 @@ class IoFlusherThreadFlagTest {
   void aProcessReExecutesItselfWithTheSameArguments() throws IOException {
     Path file = directory.resolve("seen");
     String said =
-        HostProgram.run(
+        ExternalProgramRunner.run(
             Path.of(System.getProperty("java.home"), "bin", "java").toString(),
             "--enable-native-access=ALL-UNNAMED",
             "-cp",
@@ -71,7 +71,7 @@ class IoFlusherThreadFlagTest {
     HostPrerequisites.require(IoFlusherThreadFlag.markCurrentThread(), "CAP_SYS_RESOURCE");
 
     assertThat(IoFlusherThreadFlag.isCurrentThreadMarked()).isTrue();
-    String[] ofProgram = HostProgram.run("cat", "/proc/self/stat").split(" ", -1);
+    String[] ofProgram = ExternalProgramRunner.run("cat", "/proc/self/stat").split(" ", -1);
     assertThat(Long.parseLong(ofProgram[FLAGS - 1]) & NO_IO).isNotZero();
   }
 }

@@ -21,7 +21,7 @@ class MountPointTest {
 
   @Test
   void namesNeedNotBeText() throws IOException {
-    HostProgram.run(
+    ExternalProgramRunner.run(
         "sh",
         "-c",
         "cd \"$0\"; name=$(printf 'a b\\\\040\\377'); mkdir \"$name\"; mount -t tmpfs none \"$name\"",
@@ -34,7 +34,7 @@ class MountPointTest {
       assertThat(MountPoint.exists(mounted)).isTrue();
       assertThat(MountPoint.exists(directory)).isFalse();
     } finally {
-      HostProgram.run("sh", "-c", "umount \"$0\"/*", directory.toString());
+      ExternalProgramRunner.run("sh", "-c", "umount \"$0\"/*", directory.toString());
     }
   }
 
@@ -43,18 +43,18 @@ class MountPointTest {
   void fileSystemsWithAnonymousDeviceNumbersAreMatchedToTheirDisk() throws IOException {
     Path image = Files.write(directory.resolve("image"), new byte[1 << 20]);
     Path mounted = Files.createDirectory(directory.resolve("mnt"));
-    String disk = HostProgram.run("losetup", "--find", "--show", image.toString());
+    String disk = ExternalProgramRunner.run("losetup", "--find", "--show", image.toString());
     try {
-      HostProgram.run("mount", "-t", "tmpfs", disk, mounted.toString());
+      ExternalProgramRunner.run("mount", "-t", "tmpfs", disk, mounted.toString());
       try {
         assertThat(MountPoint.of(Path.of(disk)))
             .extracting(MountPoint::path)
             .containsExactly(mounted);
       } finally {
-        HostProgram.run("umount", mounted.toString());
+        ExternalProgramRunner.run("umount", mounted.toString());
       }
     } finally {
-      HostProgram.run("losetup", "--detach", disk);
+      ExternalProgramRunner.run("losetup", "--detach", disk);
     }
   }
 }

@@ -9,12 +9,12 @@ import io.mirrorctl.architecture.CliRules;
 import io.mirrorctl.architecture.CoreRules;
 import io.mirrorctl.architecture.DlmRules;
 import io.mirrorctl.architecture.Rule;
-import io.mirrorctl.attach.Attachment;
+import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.soak.SoakCommand;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
-import io.mirrorctl.dlm.simulation.SystemSimulation;
+import io.mirrorctl.dlm.simulation.WholeClusterSimulation;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import java.util.List;
@@ -25,8 +25,8 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 class CliArchitectureTest {
   private static final JavaClasses MODULE =
-      Rule.moduleOf(Main.class, Attachment.class, Console.class, SoakCommand.class);
-  private static final JavaClasses SIMULATORS = Rule.moduleOf(SystemSimulation.class);
+      Rule.moduleOf(Main.class, BlockDeviceAttachment.class, Console.class, SoakCommand.class);
+  private static final JavaClasses SIMULATORS = Rule.moduleOf(WholeClusterSimulation.class);
 
   static List<Rule> rules() {
     return CliRules.under("io.mirrorctl");
@@ -70,8 +70,8 @@ class CliArchitectureTest {
                 LockMode.class,
                 NbdServer.class,
                 MirrorNode.class,
-                SystemSimulation.class,
-                Attachment.class,
+                WholeClusterSimulation.class,
+                BlockDeviceAttachment.class,
                 Console.class,
                 SoakCommand.class,
                 Main.class)

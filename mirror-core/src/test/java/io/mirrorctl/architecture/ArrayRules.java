@@ -42,8 +42,9 @@ final class ArrayRules {
   private static final Pattern CONTRACT_TYPES =
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
-              + "|ChecksumControl|ClusterPort|LateEffects|LateRange|MemberState|Mismatch|NextBitmap"
-              + "|ReadPolicy|RefusedByPeerException|SearchTime|SingleNodePort|WritesInFlightException"
+              + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
+              + "|PostLeaseWriteImpact|PostLeaseWriteRange|StandaloneClusterPort"
+              + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
   private final String array;

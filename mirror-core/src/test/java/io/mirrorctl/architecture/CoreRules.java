@@ -60,7 +60,8 @@ public final class CoreRules {
                     .and()
                     .doNotHaveFullyQualifiedName(core + "Mirror")
                     .and()
-                    .haveNameNotMatching(core + "(DiskSurvey|JavaAdvice)(\\$.*)?")
+                    .haveNameNotMatching(
+                        core + "(ApiErrorMessageRewriter|DiskInspectionResult)(\\$.*)?")
                     .and()
                     .doNotHaveSimpleName("package-info")
                     .should()

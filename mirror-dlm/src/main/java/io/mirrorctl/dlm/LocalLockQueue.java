@@ -2,7 +2,7 @@ package io.mirrorctl.dlm;
 
 import static com.google.common.base.Preconditions.checkState;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.Grant;
@@ -25,10 +25,10 @@ import org.jspecify.annotations.Nullable;
  * The holders of one lock name within a process, and the requests that wait for the lock.
  *
  * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
- * the mode of the {@link NodeLock} includes the mode of every local holder. After every event,
- * {@link #advance} first downgrades the {@link NodeLock} to the mode that the holders need, and
- * then submits the next request. The same downgrade releases a grant that arrives after its request
- * was withdrawn.
+ * the mode of the {@link ProcessSharedClusterLock} includes the mode of every local holder. After
+ * every event, {@link #advance} first downgrades the {@link ProcessSharedClusterLock} to the mode
+ * that the holders need, and then submits the next request. The same downgrade releases a grant
+ * that arrives after its request was withdrawn.
  *
  * <p>A new request queues behind other processes even if this process already has a sufficient
  * mode, so that local threads cannot starve other processes.
@@ -40,7 +40,7 @@ final class LocalLockQueue {
   private static final Duration DEFERRAL = Duration.ofMillis(100);
 
   private final String name;
-  private final NodeLock node;
+  private final ProcessSharedClusterLock node;
   private final Loop loop;
   private final Env env;
   private final Set<LockHandle> holders = new HashSet<>();
@@ -71,7 +71,7 @@ final class LocalLockQueue {
   private boolean advancing;
   private boolean ended;
 
-  LocalLockQueue(String name, NodeLock node, Loop loop, Env env) {
+  LocalLockQueue(String name, ProcessSharedClusterLock node, Loop loop, Env env) {
     this.name = name;
     this.node = node;
     this.loop = loop;
@@ -305,7 +305,7 @@ final class LocalLockQueue {
   private void start(CompletableFuture<LockOutcome> started, @Nullable LockRequest request) {
     operation = started;
     submitted = request;
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         started,
         (outcome, failure) ->
             completed(

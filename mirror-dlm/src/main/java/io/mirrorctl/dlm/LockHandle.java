@@ -81,7 +81,7 @@ public final class LockHandle implements AutoCloseable {
    * empty.
    */
   public byte[] value() {
-    return LockEncoding.value(value);
+    return LockNameAndValueCodec.value(value);
   }
 
   /**
@@ -102,7 +102,7 @@ public final class LockHandle implements AutoCloseable {
    * @throws IllegalStateException if the mode is not PW or EX, or the handle is closed
    */
   public void setValue(byte[] newValue) throws IOException {
-    Bytes block = LockEncoding.block(newValue);
+    Bytes block = LockNameAndValueCodec.block(newValue);
     LockMode current = mode;
     checkState(
         current.includes(LockMode.PW),

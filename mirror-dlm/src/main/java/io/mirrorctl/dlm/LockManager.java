@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackProxies;
@@ -19,7 +19,7 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.BroadcastChannelWiring;
@@ -70,7 +70,7 @@ public final class LockManager implements AutoCloseable {
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** The earlier incarnations of all nodes in this process. */
-  private static final PastIncarnations PAST = new PastIncarnations();
+  private static final PastIncarnationIoTracker PAST = new PastIncarnationIoTracker();
 
   /**
    * The time limit for blocking calls. The limit exceeds the join timeout, so it expires only if
@@ -293,7 +293,7 @@ public final class LockManager implements AutoCloseable {
     String what = "joining the broadcasts of lockspace " + name;
     switch (await(channel.join().outcome(), what)) {
       case Begun.Open(var transaction) -> {
-        var first = new JoinTransaction(transaction);
+        var first = new BroadcastChannelJoinAttempt(transaction);
         boolean done = false;
         try {
           var learnt = new CompletableFuture<Void>();
@@ -312,7 +312,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void abandonJoin(JoinTransaction first, String what) {
+  private void abandonJoin(BroadcastChannelJoinAttempt first, String what) {
     if (first.hasSent()) {
       membership.halt(what + " failed half-way: the next holder of the token has to settle it");
     } else {
@@ -323,7 +323,7 @@ public final class LockManager implements AutoCloseable {
   private static void runFirstTransaction(
       ChannelSettings settings, Transaction transaction, CompletableFuture<Void> learnt) {
     try {
-      Background.onCompletion(
+      BackgroundTasks.onCompletion(
           settings.first().apply(transaction),
           (_, failure) -> {
             if (failure == null) {
@@ -369,7 +369,7 @@ public final class LockManager implements AutoCloseable {
     try {
       return await(join, "joining lockspace " + name);
     } catch (IOException e) {
-      Background.onSuccess(
+      BackgroundTasks.onSuccess(
           join,
           late -> {
             if (late instanceof JoinOutcome.Joined(Lockspace lockspace)) {

@@ -131,7 +131,11 @@ final class LockSession {
               name,
               _ ->
                   new LocalLockQueue(
-                      name, new NodeLock(lockspace, LockEncoding.resource(name), loop), loop, env));
+                      name,
+                      new ProcessSharedClusterLock(
+                          lockspace, LockNameAndValueCodec.resource(name), loop),
+                      loop,
+                      env));
       var handle = new LockHandle(name, queue, lease, env);
       var request = new LocalLockRequest(handle, mode, null);
       if (queue.offer(request)) {

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm;
 import static com.google.common.base.Preconditions.checkState;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.ValueBlock;
@@ -68,7 +68,8 @@ public final class Locks implements AutoCloseable {
    * @throws IOException if ZooKeeper cannot be used, or {@link #MAX_PROCESSES} would be exceeded
    */
   public static Locks using(CuratorFramework curator, String root) throws IOException {
-    return new Locks(new CuratorStoreConnector(curator, LockEncoding.storePath(root))::open);
+    return new Locks(
+        new CuratorStoreConnector(curator, LockNameAndValueCodec.storePath(root))::open);
   }
 
   /**
@@ -89,7 +90,7 @@ public final class Locks implements AutoCloseable {
     var store =
         new ZooKeeperOptions(
             options.connectString(),
-            LockEncoding.storePath(options.root()),
+            LockNameAndValueCodec.storePath(options.root()),
             options.sessionTimeout(),
             options.connectTimeout(),
             options.user(),
@@ -111,7 +112,7 @@ public final class Locks implements AutoCloseable {
    */
   public LockHandle acquire(String name, LockMode mode, Duration timeout)
       throws IOException, InterruptedException, TimeoutException {
-    LockEncoding.checkName(name);
+    LockNameAndValueCodec.checkName(name);
     Objects.requireNonNull(mode, "mode");
     LockWaitDeadline deadline = LockWaitDeadline.after(timeout, env);
     while (true) {
@@ -161,6 +162,6 @@ public final class Locks implements AutoCloseable {
       closed = true;
       last = session;
     }
-    Background.onSuccess(last, LockSession::close);
+    BackgroundTasks.onSuccess(last, LockSession::close);
   }
 }

@@ -262,10 +262,10 @@ class LocksTest {
 
   @Test
   void storedNamesAndValuesAreStable() {
-    assertThat(LockEncoding.resource("/orders/42")).isEqualTo(":orders:42");
-    assertThat(LockEncoding.resource("a b"))
+    assertThat(LockNameAndValueCodec.resource("/orders/42")).isEqualTo(":orders:42");
+    assertThat(LockNameAndValueCodec.resource("a b"))
         .isEqualTo("_h4fMnf0CFrqHZE2QKepVI-VfEDmrXap6hhhmU2qKI_s");
-    assertThat(LockEncoding.block(new byte[] {9})).hasToString("0109" + "00".repeat(62));
+    assertThat(LockNameAndValueCodec.block(new byte[] {9})).hasToString("0109" + "00".repeat(62));
   }
 
   @Test

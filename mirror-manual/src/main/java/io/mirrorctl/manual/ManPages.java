@@ -88,8 +88,8 @@ public final class ManPages {
     return page.text();
   }
 
-  private static Roff page(CommandSpec command, String name) {
-    var page = new Roff(name, SECTION);
+  private static ManPageBuilder page(CommandSpec command, String name) {
+    var page = new ManPageBuilder(name, SECTION);
     List<String> description = List.of(command.usageMessage().description());
     String first = description.getFirst();
     int end = first.indexOf(". ");
@@ -129,20 +129,20 @@ public final class ManPages {
     return parameter.required() ? label : "[" + label + "]";
   }
 
-  private static void parameters(CommandSpec command, Roff page) {
+  private static void parameters(CommandSpec command, ManPageBuilder page) {
     if (command.positionalParameters().isEmpty()) {
       return;
     }
     page.section("PARAMETERS");
     for (PositionalParamSpec parameter : command.positionalParameters()) {
-      page.entry(Roff.italic(parameter.paramLabel()), description(parameter));
+      page.entry(ManPageBuilder.italic(parameter.paramLabel()), description(parameter));
     }
   }
 
-  private static void options(CommandSpec command, Roff page) {
+  private static void options(CommandSpec command, ManPageBuilder page) {
     page.section("OPTIONS");
     for (OptionSpec option : options(command)) {
-      page.entry(heading(option, ManPages::bold, Roff::italic), description(option));
+      page.entry(heading(option, ManPages::bold, ManPageBuilder::italic), description(option));
     }
   }
 
@@ -174,7 +174,7 @@ public final class ManPages {
     return List.of(arg.description());
   }
 
-  private void end(CommandSpec command, Roff page, List<String> above) {
+  private void end(CommandSpec command, ManPageBuilder page, List<String> above) {
     page.section("EXIT STATUS");
     Map<String, String> codes = all.getCommandSpec().usageMessage().exitCodeList();
     codes.forEach((code, meaning) -> page.entry(bold(code), List.of(meaning)));
@@ -202,6 +202,6 @@ public final class ManPages {
   }
 
   private static String bold(String text) {
-    return Roff.bold(text);
+    return ManPageBuilder.bold(text);
   }
 }

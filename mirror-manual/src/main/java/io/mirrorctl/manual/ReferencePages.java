@@ -11,9 +11,9 @@ import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.config.ArrayConfigParser;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.command.config.TargetConfigParser;
-import io.mirrorctl.dlm.member.ExitReason;
 import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.MembershipResultCode;
+import io.mirrorctl.dlm.member.ProcessExitReason;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -273,7 +273,7 @@ public final class ReferencePages {
         endings("halt code", HaltCode.values()));
   }
 
-  private static String endings(String what, ExitReason... all) {
+  private static String endings(String what, ProcessExitReason... all) {
     return table(
         "| %s | exit status | meaning |".formatted(what),
         Arrays.stream(all)

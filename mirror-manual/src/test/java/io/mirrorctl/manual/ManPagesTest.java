@@ -87,10 +87,10 @@ class ManPagesTest {
   @Test
   void whatLooksLikeARequestIsText() throws IOException, InterruptedException {
     HostPrerequisites.requirePrograms(MAN.toString());
-    var page = new Roff("page", "1");
+    var page = new ManPageBuilder("page", "1");
     page.section("NAME");
     page.paragraph(".TH 'it' \\, ~/x ^y `z` --opt");
-    page.entry(Roff.bold("-a\\b"), List.of("'quoted'", ".second"));
+    page.entry(ManPageBuilder.bold("-a\\b"), List.of("'quoted'", ".second"));
     page.lines(List.of(".so /etc/passwd", "  indented"));
     Path file = Files.writeString(directory.resolve("page.1"), page.text());
 

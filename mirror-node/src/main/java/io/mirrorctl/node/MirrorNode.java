@@ -17,7 +17,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -49,9 +49,9 @@ import java.util.function.Consumer;
  * io.mirrorctl.net.TlsKeys#keep} first.
  */
 public final class MirrorNode implements Closeable {
-  private final Node node;
+  private final NodeDaemon node;
 
-  private MirrorNode(Node node) {
+  private MirrorNode(NodeDaemon node) {
     this.node = node;
   }
 
@@ -101,7 +101,7 @@ public final class MirrorNode implements Closeable {
 
   static MirrorNode start(NodeConfig config, Env env) throws IOException {
     try {
-      return new MirrorNode(Node.start(config, env));
+      return new MirrorNode(NodeDaemon.start(config, env));
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted").initCause(e);

@@ -4,24 +4,24 @@ import com.google.common.collect.ImmutableMap;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.SimulatedUnit;
-import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.TargetPort;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.LunRecordCodec;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.ModeSettings;
+import io.mirrorctl.scsi.state.ModePageSettings;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.Reservations;
@@ -52,13 +52,13 @@ final class HeadSimulation {
   private static final Duration LOOK = Duration.ofMillis(300);
 
   /** The target modes, which successive runs use in turn. */
-  private static final List<TargetMode> MODES =
+  private static final List<IscsiTargetMultipathMode> MODES =
       List.of(
-          TargetMode.PROXY,
-          TargetMode.ACTIVE_ACTIVE,
-          TargetMode.ACTIVE_STANDBY,
-          TargetMode.BALANCED,
-          TargetMode.ACTIVE_UNAVAILABLE);
+          IscsiTargetMultipathMode.PROXY,
+          IscsiTargetMultipathMode.ACTIVE_ACTIVE,
+          IscsiTargetMultipathMode.ACTIVE_STANDBY,
+          IscsiTargetMultipathMode.BALANCED,
+          IscsiTargetMultipathMode.ACTIVE_UNAVAILABLE);
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -68,7 +68,7 @@ final class HeadSimulation {
   private final Map<Long, LunRecord> records = new HashMap<>();
   private final int nodes;
   private final boolean calm;
-  private final TargetMode mode;
+  private final IscsiTargetMultipathMode mode;
   private final HostBlocks blocks;
   private final SimulatedHosts hosts;
   private final HeadResponseChecker answers = new HeadResponseChecker();
@@ -266,7 +266,7 @@ final class HeadSimulation {
     String name = SimulatedHead.ARRAY.toString();
     var _ =
         head.begin(() -> {
-          Optional<SharedRecord> record =
+          Optional<ClusterTextRecord> record =
               Await.done(head.gates.luns().read(name), "looking for the record");
           return Await.done(
               head.gates.luns().remove(name, record.orElseThrow().version()),
@@ -381,7 +381,7 @@ final class HeadSimulation {
         head,
         now.version(),
         old.version());
-    Optional<HeadRoles.Master> master = old.roles().master();
+    Optional<LunMasterAssignment.Master> master = old.roles().master();
     check(
         !calm || isNew() || master.equals(now.roles().master()),
         "the master is %s instead of %s, and all heads are well",
@@ -517,7 +517,7 @@ final class HeadSimulation {
 
   private LunRecord selectModes(SimulatedHead head, int initiator)
       throws ScsiStatusException, InterruptedException {
-    var modes = new ModeSettings(env(head).nextBoolean(), false);
+    var modes = new ModePageSettings(env(head).nextBoolean(), false);
     return change(
         head, by(head, Cause.MODES, initiator), record -> record.with(modes, record.savedModes()));
   }
@@ -562,7 +562,7 @@ final class HeadSimulation {
         });
   }
 
-  private LunRecord change(SimulatedHead head, Change why, LunState.Transition to)
+  private LunRecord change(SimulatedHead head, Change why, LunRecordAccessor.Transition to)
       throws ScsiStatusException, InterruptedException {
     long before = answered;
     LunRecord now = head.state.change(why, to);

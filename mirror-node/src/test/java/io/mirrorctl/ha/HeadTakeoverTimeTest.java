@@ -6,9 +6,9 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.SimulatedUnit;
-import io.mirrorctl.node.targets.TargetMode;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import java.time.Duration;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -24,9 +24,9 @@ class HeadTakeoverTimeTest {
 
   @Test
   void theOtherHeadLeadsWithinASessionTimeoutAndTwoSeconds() throws Exception {
-    TargetMode[] modes = TargetMode.values();
+    IscsiTargetMultipathMode[] modes = IscsiTargetMultipathMode.values();
     for (int seed = 0; seed < LIVES; seed++) {
-      TargetMode mode = modes[seed % modes.length];
+      IscsiTargetMultipathMode mode = modes[seed % modes.length];
       var simulation = new Simulation(seed);
       var servers = new SimulatedZooKeeper(simulation);
       var array = new SimulatedArray(simulation);
@@ -42,7 +42,8 @@ class HeadTakeoverTimeTest {
     }
   }
 
-  private static SimulatedHead serve(SimulatedHead head, TargetMode mode) throws Exception {
+  private static SimulatedHead serve(SimulatedHead head, IscsiTargetMultipathMode mode)
+      throws Exception {
     head.fencingMillis = 100;
     head.call(() -> {
       head.open();
@@ -61,6 +62,6 @@ class HeadTakeoverTimeTest {
   }
 
   private static int master(SimulatedHead head) {
-    return head.state.record().roles().master().map(HeadRoles.Master::group).orElse(0);
+    return head.state.record().roles().master().map(LunMasterAssignment.Master::group).orElse(0);
   }
 }

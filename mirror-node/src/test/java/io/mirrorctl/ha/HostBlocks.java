@@ -3,7 +3,7 @@ package io.mirrorctl.ha;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -15,7 +15,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -180,7 +180,7 @@ final class HostBlocks {
       turns.get(host).acquireUninterruptibly();
       try {
         awaitLease();
-        ClientLease.check();
+        ClientLivenessLease.check();
         checkRight();
         check(
             isAlone(host), "%s writes in the range of host %d while another head does", head, host);
@@ -256,10 +256,11 @@ final class HostBlocks {
      */
     private void checkRight() {
       check(!head.state.isLost(), "%s writes, and what is reserved is lost", head);
-      Optional<HeadRoles.Master> master = head.state.record().roles().master();
+      Optional<LunMasterAssignment.Master> master = head.state.record().roles().master();
       check(
           !oneWrites
-              || master.equals(Optional.of(new HeadRoles.Master(head.number, head.incarnation()))),
+              || master.equals(
+                  Optional.of(new LunMasterAssignment.Master(head.number, head.incarnation()))),
           "%s writes, and the master is %s",
           head,
           master);

@@ -17,7 +17,7 @@ class PlantedForwardingBugsTest {
       SCHEDULES + "whereAThirdNodeHasTheRangeAHeadTakesItItself";
   private static final String RESERVATION =
       SCHEDULES + "aReservationDoesNotWaitForAVisitAndStopsIt";
-  private static final String RUNNER = "scsi/TaskRunner";
+  private static final String RUNNER = "scsi/ScsiTaskDispatcher";
 
   /**
    * A planted bug and the test that must detect it.
@@ -49,8 +49,8 @@ class PlantedForwardingBugsTest {
         bug(
             "a head executes a visit that it has refused",
             "ha/ForwardedCommandExecutor",
-            "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN); return;",
-            "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN);",
+            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.AGAIN); return;",
+            "if (visit == Visit.REFUSED) { end(ForwardedCommandResult.AGAIN);",
             THIRD_NODE,
             "[writers]"),
         bug(
@@ -91,16 +91,16 @@ class PlantedForwardingBugsTest {
         bug(
             "a head skips the admission check for a forwarded command",
             "scsi/ScsiTask",
-            "CommandAdmission.check(",
-            "if (!nexus().isGuest()) CommandAdmission.check(",
+            "ScsiCommandAdmissionChecks.check(",
+            "if (!nexus().isGuest()) ScsiCommandAdmissionChecks.check(",
             RESERVATION,
             "[the write]"),
         bug(
             "a head returns the master's response without checking its own lease",
-            "node/targets/LeaseCheckedCommand",
+            "node/targets/LeaseGuardedScsiCommand",
             "caller.ended(answer(result));",
             "caller.ended(result);",
-            "node.targets.LeaseCheckedCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
+            "node.targets.LeaseGuardedScsiCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
             "[the answer]"),
         bug(
             "a forwarded command omits the version of the LUN record that admitted it",

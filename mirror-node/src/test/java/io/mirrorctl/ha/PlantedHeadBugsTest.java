@@ -19,11 +19,11 @@ class PlantedHeadBugsTest {
    */
   private static final int MAX_RUNS = 100;
 
-  private static final String STATE = "scsi/state/LunState";
-  private static final String GATE = "ha/ClusterLunGate";
-  private static final String LOCK = "ha/LunGateLock";
+  private static final String STATE = "scsi/state/LunRecordAccessor";
+  private static final String GATE = "ha/ClusterLunAdmissionGate";
+  private static final String LOCK = "ha/LunAdmissionLock";
   private static final String RANGE = "dlm/cluster/ClusterRangeLock";
-  private static final String GROUPS = "node/targets/HeadPortGroups";
+  private static final String GROUPS = "node/targets/IscsiHeadPortGroups";
 
   /**
    * A planted bug and the profile that must detect it.
@@ -130,14 +130,14 @@ class PlantedHeadBugsTest {
               "the node starts with"),
           bug(
               "a standalone node leaves a rejected change in its store",
-              "scsi/state/LunStore",
+              "scsi/state/LunRecordStore",
               "save(old);",
               "load();",
               HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(
               "a standalone node starts with the session holds of its previous process",
-              "scsi/state/SingleHeadLunGate",
+              "scsi/state/SingleHeadLunAdmissionGate",
               "found.map(LunRecord::started)",
               "found",
               HeadSimulationRun.ALONE,
@@ -145,12 +145,12 @@ class PlantedHeadBugsTest {
           new Sought(OWN_MASTER, HeadSimulationRun.TROUBLED, "and the master is"),
           bug(
               "a head takes over as master when the interlink is down",
-              "node/targets/MasterElection",
+              "node/targets/LunMasterElection",
               "elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).checkMasters()",
               """
               {
                 LunElection care = elections.computeIfAbsent(array, _ -> new LunElection(array, unit));
-                if (unit.groups().proxy() instanceof io.mirrorctl.ha.CommandProxy link && !link.isReachable()) {
+                if (unit.groups().proxy() instanceof io.mirrorctl.ha.ScsiCommandForwarder link && !link.isReachable()) {
                   env.ioWhenPossible(() -> care.take(unit.state().record().roles().master()));
                 }
                 care.checkMasters();
@@ -174,9 +174,9 @@ class PlantedHeadBugsTest {
               "answers INQUIRY, page 80 with"),
           bug(
               "a head holds the gate while the master executes a forwarded command",
-              "scsi/TaskRunner",
-              "task.leave(); return new ForwardedTask(task).execute(",
-              "return new ForwardedTask(task).execute(",
+              "scsi/ScsiTaskDispatcher",
+              "task.leave(); return new ForwardedScsiCommand(task).execute(",
+              "return new ForwardedScsiCommand(task).execute(",
               HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
@@ -202,7 +202,7 @@ class PlantedHeadBugsTest {
               "goes on visiting"),
           bug(
               "a write begins although its host has abandoned the path",
-              "core/block/ClientLease",
+              "core/block/ClientLivenessLease",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",
               "if (false)",
               HeadSimulationRun.TROUBLED,

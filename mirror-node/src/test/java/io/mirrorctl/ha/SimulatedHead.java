@@ -23,10 +23,10 @@ import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.SimulatedUnit;
-import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -54,8 +54,8 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   private SimulatedStoreClient store;
   private boolean open;
   private boolean halted;
-  ClusterLunGateManager gates;
-  LunState state;
+  ClusterLunAdmissionManager gates;
+  LunRecordAccessor state;
   SimulatedRanges ranges;
 
   /** The maximum time that the array needs to fence a dead node. */
@@ -122,12 +122,12 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Serves the LUN if it has a record. */
   void goOn() throws IOException {
-    state = ClusterLunGate.open(gates, ARRAY, IDENTITY);
+    state = ClusterLunAdmissionGate.open(gates, ARRAY, IDENTITY);
     open = true;
   }
 
   /** Serves the LUN to initiators, together with other heads. */
-  void serve(TargetMode mode, BlockDevice disk) throws IOException {
+  void serve(IscsiTargetMultipathMode mode, BlockDevice disk) throws IOException {
     unit = new SimulatedUnit(mode, ARRAY, number, cluster, state, disk);
   }
 
@@ -150,7 +150,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     membership.onViewChange(slots::nodesGone);
     slots.nodesGone();
     takeOver();
-    gates = ClusterLunGateManager.join(cluster, membership, Map.of());
+    gates = ClusterLunAdmissionManager.join(cluster, membership, Map.of());
   }
 
   @Override

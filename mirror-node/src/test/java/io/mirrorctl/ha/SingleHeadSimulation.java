@@ -14,8 +14,8 @@ import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.Reservations;
@@ -121,11 +121,11 @@ final class SingleHeadSimulation {
   }
 
   /** One process of the node, with its connection to the store. */
-  private final class Head implements LunStore {
+  private final class Head implements LunRecordStore {
     private final long number;
     private final SimulatedNode node;
     private final Env env;
-    private LunState state;
+    private LunRecordAccessor state;
 
     /** Whether the last save failed. The next save, which rolls it back, always succeeds. */
     private boolean failed;
@@ -182,7 +182,7 @@ final class SingleHeadSimulation {
 
     void serve() {
       try {
-        state = LunState.open(this, SimulatedHead.IDENTITY, env);
+        state = LunRecordAccessor.open(this, SimulatedHead.IDENTITY, env);
       } catch (IOException e) {
         throw new AssertionError(e);
       }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -25,9 +25,12 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests hosts that attach an array of a standalone node. */
 class AttachedAfterRestartTest {
-  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
-  private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
-  private static final AttachLock.Client H3 = new AttachLock.Client(new UUID(3, 3), "h3");
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H2 =
+      new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
+  private static final ExclusiveClientAttachLock.Client H3 =
+      new ExclusiveClientAttachLock.Client(new UUID(3, 3), "h3");
 
   @TempDir Path directory;
 
@@ -42,8 +45,8 @@ class AttachedAfterRestartTest {
     return directory.resolve("state.json");
   }
 
-  private static NbdDevice attach(Endpoint node, AttachLock.Client client, boolean returns)
-      throws IOException {
+  private static NbdDevice attach(
+      Endpoint node, ExclusiveClientAttachLock.Client client, boolean returns) throws IOException {
     var uri = new NbdUri(false, node, "vol", Optional.empty());
     return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, client, returns, Env.system());
   }

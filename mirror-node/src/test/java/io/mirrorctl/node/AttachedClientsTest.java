@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -24,8 +24,10 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests hosts that attach an array through different nodes of its cluster. */
 class AttachedClientsTest {
-  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
-  private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H2 =
+      new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
 
   @TempDir Path directory;
   private TestCluster cluster;
@@ -45,8 +47,8 @@ class AttachedClientsTest {
     cluster.close();
   }
 
-  private static NbdDevice attach(Endpoint node, AttachLock.Client client, boolean returns)
-      throws IOException {
+  private static NbdDevice attach(
+      Endpoint node, ExclusiveClientAttachLock.Client client, boolean returns) throws IOException {
     var uri = new NbdUri(false, node, "vol", Optional.empty());
     return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, client, returns, Env.system());
   }
@@ -70,7 +72,7 @@ class AttachedClientsTest {
 
     assertThatThrownBy(() -> attach(a, H1, true))
         .hasMessageContaining("h2 has had it attached since")
-        .hasMessageContaining(AttachLock.PERMANENT_REFUSAL);
+        .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     attach(a, H1, false).close();
   }
 

@@ -8,8 +8,8 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -31,7 +31,7 @@ class FailoverConfigTest {
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void anOutdatedFileChangesNothingUntilItIsEdited(boolean joint) throws Exception {
-    TargetConfig outdated = config(joint, TargetChange.ANY);
+    TargetConfig outdated = config(joint, TargetChangeRequest.ANY);
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.start("a", config(joint, HOST, IscsiHosts.map()));
       Host b = hosts.start("b", outdated);
@@ -61,13 +61,14 @@ class FailoverConfigTest {
         .containsExactly(initiator);
   }
 
-  private static TargetConfig config(boolean joint, String initiator, TargetChange.Map... luns) {
+  private static TargetConfig config(
+      boolean joint, String initiator, TargetChangeRequest.Map... luns) {
     var target =
         new WantedTarget(
             TARGET,
-            joint ? Optional.of(TargetMode.ACTIVE_ACTIVE) : Optional.empty(),
+            joint ? Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE) : Optional.empty(),
             List.of(luns),
-            List.of(new TargetChange.Allow(TARGET, initiator)));
+            List.of(new TargetChangeRequest.Allow(TARGET, initiator)));
     return new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(target));
   }
 }

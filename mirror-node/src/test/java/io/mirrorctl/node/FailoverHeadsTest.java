@@ -20,8 +20,8 @@ import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.process.Node;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.io.IOException;
@@ -77,7 +77,7 @@ class FailoverHeadsTest {
     Host b = hosts.start("b");
     assertThat(b.node.iscsiAddresses()).isEmpty();
     assertThat(b.node.readyLine()).contains("iscsi= iscsi-head=a");
-    assertThatThrownBy(() -> b.change(new TargetChange.Delete(TARGET)))
+    assertThatThrownBy(() -> b.change(new TargetChangeRequest.Delete(TARGET)))
         .hasMessageContaining("a serves them");
 
     int written = 0;
@@ -225,7 +225,7 @@ class FailoverHeadsTest {
   @Test
   void nbdClientsOfANodeThatWasAwayCannotWriteToALun() throws Exception {
     Host a = head();
-    a.change(new TargetChange.Unmap(TARGET, 0));
+    a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     Host b = hosts.start("b");
     Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
     NbdUri export = NbdUri.parse("nbd://%s/vol".formatted(address));
@@ -260,7 +260,8 @@ class FailoverHeadsTest {
             .withNbd(nbd)
             .withTargets(IscsiHosts.PORTAL);
     // Opening the export is the last step before the node waits.
-    assertThatThrownBy(() -> Node.start(withoutArrays, Env.system(), () -> isOpen(nbd)).close())
+    assertThatThrownBy(
+            () -> NodeDaemon.start(withoutArrays, Env.system(), () -> isOpen(nbd)).close())
         .isInstanceOf(InterruptedIOException.class);
   }
 

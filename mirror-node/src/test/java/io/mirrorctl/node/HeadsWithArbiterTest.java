@@ -7,8 +7,8 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -56,7 +56,7 @@ class HeadsWithArbiterTest {
   }
 
   private static Optional<String> master(Host asked) throws IOException {
-    HeadsStatus status = asked.node.ask(new NodeRequest.Heads());
+    IscsiHeadsStatus status = asked.node.ask(new NodeRequest.Heads());
     return status.luns().getFirst().master();
   }
 
@@ -73,7 +73,7 @@ class HeadsWithArbiterTest {
     Files.createFile(directory.resolve("may-b"));
     String mayGoOn = "test -e '%s'$MIRRORCTL_BY".formatted(directory.resolve("may-"));
     try (var hosts = new IscsiHosts(directory, true).withArbiter(mayGoOn)) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       var byA = new Counter(a, 3);
       var byB = new Counter(b, 4);

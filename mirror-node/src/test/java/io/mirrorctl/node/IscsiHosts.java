@@ -20,9 +20,9 @@ import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.process.Node;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -102,7 +102,7 @@ final class IscsiHosts implements Closeable {
     final Optional<FaultyDiskPath> disk;
 
     final PausableClock clock = new PausableClock();
-    final Node node;
+    final NodeDaemon node;
 
     private Host(String name, IscsiHosts all, TargetConfig targets) throws Exception {
       link = new TcpProxy(all.zookeeper.connectString());
@@ -110,14 +110,14 @@ final class IscsiHosts implements Closeable {
       ClusterConfig cluster =
           ClusterConfig.of("test", name, link.connectString()).withSessionTimeout(all.session);
       node =
-          Node.start(
+          NodeDaemon.start(
               NodeConfig.of(all.judged(cluster))
                   .withArrays(all.assemble(disk))
                   .withTargets(targets),
               clock.env());
     }
 
-    String change(TargetChange change) throws IOException {
+    String change(TargetChangeRequest change) throws IOException {
       return node.ask(new NodeRequest.ChangeTarget(change)).text();
     }
 
@@ -215,16 +215,16 @@ final class IscsiHosts implements Closeable {
   }
 
   /** Starts the first node, with a target that all initiators may use. */
-  Host startWithTarget(Optional<TargetMode> mode) throws Exception {
+  Host startWithTarget(Optional<IscsiTargetMultipathMode> mode) throws Exception {
     Host head = start("a");
-    head.change(new TargetChange.Create(TARGET, mode));
+    head.change(new TargetChangeRequest.Create(TARGET, mode));
     head.change(map());
-    head.change(new TargetChange.Allow(TARGET, TargetChange.ANY));
+    head.change(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
     return head;
   }
 
-  static TargetChange.Map map() {
-    return new TargetChange.Map(TARGET, "vol");
+  static TargetChangeRequest.Map map() {
+    return new TargetChangeRequest.Map(TARGET, "vol");
   }
 
   @Override

@@ -10,8 +10,8 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.process.Node;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -37,17 +37,17 @@ class LateDisksTest {
                     List.of(new Endpoint.Tcp("127.0.0.1", 0)),
                     Optional.of(directory.resolve("targets")),
                     List.of()));
-    try (Node node = Node.start(withoutArray.withArrays(array), Env.system())) {
-      for (TargetChange change :
+    try (NodeDaemon node = NodeDaemon.start(withoutArray.withArrays(array), Env.system())) {
+      for (TargetChangeRequest change :
           List.of(
-              new TargetChange.Create(TARGET, Optional.empty()),
-              new TargetChange.Map(TARGET, "vol"),
-              new TargetChange.Allow(TARGET, TargetChange.ANY))) {
+              new TargetChangeRequest.Create(TARGET, Optional.empty()),
+              new TargetChangeRequest.Map(TARGET, "vol"),
+              new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
         var _ = node.ask(new NodeRequest.ChangeTarget(change));
       }
     }
 
-    try (Node node = Node.start(withoutArray, Env.system());
+    try (NodeDaemon node = NodeDaemon.start(withoutArray, Env.system());
         PlainInitiator initiator = PlainInitiator.login(node.iscsiAddresses().getFirst())) {
       assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 8");
       var _ = node.ask(array);

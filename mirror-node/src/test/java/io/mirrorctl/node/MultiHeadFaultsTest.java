@@ -10,9 +10,9 @@ import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -38,11 +38,11 @@ class MultiHeadFaultsTest {
 
   /** Returns the LUN's access state through a head, as reported by the same or another head. */
   private static Optional<String> state(Host asked, String head) throws IOException {
-    HeadsStatus status = asked.node.ask(new NodeRequest.Heads());
+    IscsiHeadsStatus status = asked.node.ask(new NodeRequest.Heads());
     return status.heads().stream()
         .filter(one -> one.node().equals(head))
         .findFirst()
-        .flatMap(HeadsStatus.Head::aluaState);
+        .flatMap(IscsiHeadsStatus.Head::aluaState);
   }
 
   private static boolean serves(Host host) throws IOException {
@@ -82,7 +82,7 @@ class MultiHeadFaultsTest {
   }
 
   /** Returns the LUN's access state through a head that is not its master. */
-  private static String slaveState(TargetMode mode) {
+  private static String slaveState(IscsiTargetMultipathMode mode) {
     return switch (mode) {
       case ACTIVE_ACTIVE, PROXY -> "active/non-optimized";
       case BALANCED -> "active/optimized";
@@ -91,14 +91,16 @@ class MultiHeadFaultsTest {
     };
   }
 
-  private IscsiHosts hosts(TargetMode mode) throws Exception {
+  private IscsiHosts hosts(IscsiTargetMultipathMode mode) throws Exception {
     var hosts = new IscsiHosts(directory, true);
-    return mode == TargetMode.PROXY ? hosts.withInterlink(directory.resolve("pki")) : hosts;
+    return mode == IscsiTargetMultipathMode.PROXY
+        ? hosts.withInterlink(directory.resolve("pki"))
+        : hosts;
   }
 
   @Test
   void aMasterThatLosesItsPathToADiskLeavesTheLunToTheOtherHead() throws Exception {
-    loseTheWayToADisk(TargetMode.ACTIVE_ACTIVE);
+    loseTheWayToADisk(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
   }
 
   @Tag("nightly")
@@ -106,12 +108,12 @@ class MultiHeadFaultsTest {
   @EnumSource(
       mode = EnumSource.Mode.EXCLUDE,
       names = {"ACTIVE_ACTIVE", "PROXY"})
-  void aMasterThatLosesItsPathToADiskLeavesTheLunInEveryModeButProxy(TargetMode mode)
+  void aMasterThatLosesItsPathToADiskLeavesTheLunInEveryModeButProxy(IscsiTargetMultipathMode mode)
       throws Exception {
     loseTheWayToADisk(mode);
   }
 
-  private void loseTheWayToADisk(TargetMode mode) throws Exception {
+  private void loseTheWayToADisk(IscsiTargetMultipathMode mode) throws Exception {
     try (IscsiHosts hosts = hosts(mode).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(mode));
       Host b = hosts.start("b");
@@ -165,8 +167,8 @@ class MultiHeadFaultsTest {
   @Tag("nightly")
   @Test
   void inProxyModeAMasterThatLosesItsDiskPathStaysAvailable() throws Exception {
-    try (IscsiHosts hosts = hosts(TargetMode.PROXY).withDiskPaths()) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+    try (IscsiHosts hosts = hosts(IscsiTargetMultipathMode.PROXY).withDiskPaths()) {
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
       try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
@@ -187,8 +189,8 @@ class MultiHeadFaultsTest {
 
   @Test
   void aHeadWhoseArrayTakesLongToStopFollowsTheOthersMeanwhile() throws Exception {
-    try (IscsiHosts hosts = hosts(TargetMode.ACTIVE_ACTIVE).withDiskPaths()) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+    try (IscsiHosts hosts = hosts(IscsiTargetMultipathMode.ACTIVE_ACTIVE).withDiskPaths()) {
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
       b.disk.orElseThrow().hang();
@@ -196,7 +198,9 @@ class MultiHeadFaultsTest {
       Thread _ = Thread.ofVirtual().start(stop);
       awaitState("unavailable", "b", a, b);
 
-      var _ = a.change(new TargetChange.Allow(IscsiHosts.TARGET, "iqn.2026-01.com.example:late"));
+      var _ =
+          a.change(
+              new TargetChangeRequest.Allow(IscsiHosts.TARGET, "iqn.2026-01.com.example:late"));
       assertThat(b.node.<List<TargetStatus>>ask(new NodeRequest.Targets()).getFirst().initiators())
           .hasSize(2);
 
@@ -217,13 +221,16 @@ class MultiHeadFaultsTest {
   private static Map<String, String> components(Host host) throws IOException {
     return host.node.ask(new NodeRequest.Heads()).components().stream()
         .collect(
-            toMap(HeadsStatus.Component::component, HeadsStatus.Component::state, (a, _) -> a));
+            toMap(
+                IscsiHeadsStatus.Component::component,
+                IscsiHeadsStatus.Component::state,
+                (a, _) -> a));
   }
 
   @Test
   void aMasterThatLosesZooKeeperIsFollowedByTheOtherHeadAndComesBackBehindIt() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_STANDBY));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_STANDBY));
       Host b = hosts.start("b");
       awaitState("standby", "b", a, b);
       await().until(() -> isIn("ha", a) && isIn("ha", b));
@@ -257,13 +264,13 @@ class MultiHeadFaultsTest {
   @Test
   void aHeadWithoutTheArrayCannotTakeOver() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       await().until(() -> isIn("ha", a) && isIn("ha", b));
       var _ = b.node.ask(new NodeRequest.Stop("vol"));
       for (Host host : List.of(a, b)) {
         await().until(() -> isIn("single", host));
-        assertThat(host.node.<HeadsStatus>ask(new NodeRequest.Heads()).reason())
+        assertThat(host.node.<IscsiHeadsStatus>ask(new NodeRequest.Heads()).reason())
             .contains("only a has vol in use");
       }
     }
@@ -272,16 +279,16 @@ class MultiHeadFaultsTest {
   @Test
   void anUnconfirmedDeathOfAHeadIsShownWithWhatItWaitsFor() throws Exception {
     try (var hosts = new IscsiHosts(directory, true).withFence("exit 1")) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       await().until(() -> isIn("ha", b));
       a.kill();
       await()
           .atMost(TestTimeout.AFTER)
           .untilAsserted(() -> {
-            HeadsStatus status = b.node.ask(new NodeRequest.Heads());
+            IscsiHeadsStatus status = b.node.ask(new NodeRequest.Heads());
             assertThat(status.state()).isEqualTo("single");
-            HeadsStatus.Head dead = status.heads().getFirst();
+            IscsiHeadsStatus.Head dead = status.heads().getFirst();
             assertThat(dead.state()).isEqualTo("dying");
             assertThat(dead.aluaState()).contains("unavailable");
             assertThat(dead.waiting().orElse("")).contains("the fence command ended with status 1");
@@ -291,17 +298,18 @@ class MultiHeadFaultsTest {
 
   @Test
   void nobodyServesWhileBothHeadsAreCutOffAndNothingIsForgotten() throws Exception {
-    cutBothOff(TargetMode.ACTIVE_ACTIVE);
+    cutBothOff(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
   }
 
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "ACTIVE_ACTIVE")
-  void nobodyServesWhileBothHeadsAreCutOffInAnyMode(TargetMode mode) throws Exception {
+  void nobodyServesWhileBothHeadsAreCutOffInAnyMode(IscsiTargetMultipathMode mode)
+      throws Exception {
     cutBothOff(mode);
   }
 
-  private void cutBothOff(TargetMode mode) throws Exception {
+  private void cutBothOff(IscsiTargetMultipathMode mode) throws Exception {
     try (IscsiHosts hosts = hosts(mode)) {
       Host a = hosts.startWithTarget(Optional.of(mode));
       Host b = hosts.start("b");
@@ -313,7 +321,7 @@ class MultiHeadFaultsTest {
         b.link.cut();
         assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
         // In that mode, b responds to none of these commands.
-        if (mode != TargetMode.ACTIVE_UNAVAILABLE) {
+        if (mode != IscsiTargetMultipathMode.ACTIVE_UNAVAILABLE) {
           assertThat(awaitEnd(byB)).hasMessageNotContaining("status");
         }
       }
@@ -360,7 +368,7 @@ class MultiHeadFaultsTest {
   @Test
   void aHeadDoesNotRespondWithoutItsLeaseAndResumesWhenItIsRenewed() throws Exception {
     try (var hosts = new IscsiHosts(directory, true).withTimeBehindLeases(Duration.ofSeconds(10))) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
         initiator.write(3, 1);
         hosts.stopZooKeeper();
@@ -389,7 +397,7 @@ class MultiHeadFaultsTest {
   @Test
   void anArrayThatComesBackWithoutOrderIsNotServedByHeadsThatAllWrite() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       awaitState("active/optimized", "a", a);
       assembleAnew(a, hosts.assemble(false));
       awaitState("unavailable", "a", a);
@@ -423,7 +431,7 @@ class MultiHeadFaultsTest {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(pki)) {
       copyFiles("b", pki, kept);
       copyFiles("b", foreign, pki); // No node trusts this certificate.
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       awaitState("unavailable", "b", a, b);
       try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());

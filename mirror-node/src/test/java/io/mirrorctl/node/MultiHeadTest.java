@@ -10,8 +10,8 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -39,7 +39,7 @@ class MultiHeadTest {
   @Test
   void twoHeadsAreOneDisk() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       assertThat(b.node.readyLine())
           .contains(" iscsi-portals=%s,%s ".formatted(a.awaitPortal(), b.awaitPortal()));
@@ -63,7 +63,7 @@ class MultiHeadTest {
                     .containsExactlyInAnyOrder("a", "b"));
       }
 
-      b.change(new TargetChange.Deny(TARGET, TargetChange.ANY));
+      b.change(new TargetChangeRequest.Deny(TARGET, TargetChangeRequest.ANY));
       assertThatThrownBy(() -> PlainInitiator.login(a.awaitPortal()))
           .as("known to all heads when it is answered")
           .isInstanceOf(AssertionError.class);
@@ -76,9 +76,9 @@ class MultiHeadTest {
     var wanted =
         new WantedTarget(
             TARGET,
-            Optional.of(TargetMode.ACTIVE_ACTIVE),
+            Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE),
             List.of(IscsiHosts.map()),
-            List.of(new TargetChange.Allow(TARGET, TargetChange.ANY)));
+            List.of(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY)));
     var config = new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(wanted));
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.start("a", config);
@@ -103,7 +103,7 @@ class MultiHeadTest {
   @Test
   void aHeadWhosePortIsTakenServesOnceItIsFree() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
-      hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
+      hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE));
       Host late;
       try (var taken = new ServerSocket(0, 0, InetAddress.getLoopbackAddress())) {
         var portal = new Endpoint.Tcp("127.0.0.1", taken.getLocalPort());

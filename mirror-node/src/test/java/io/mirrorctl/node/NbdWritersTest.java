@@ -15,8 +15,8 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -42,8 +42,10 @@ class NbdWritersTest {
     BY_ONE,
     BY_ALL;
 
-    Optional<TargetMode> mode() {
-      return this == BY_ONE ? Optional.empty() : Optional.of(TargetMode.ACTIVE_ACTIVE);
+    Optional<IscsiTargetMultipathMode> mode() {
+      return this == BY_ONE
+          ? Optional.empty()
+          : Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE);
     }
   }
 
@@ -57,7 +59,7 @@ class NbdWritersTest {
     hosts = new IscsiHosts(directory, served == Served.BY_ALL);
     a = hosts.startWithTarget(served.mode());
     b = hosts.start("b");
-    a.change(new TargetChange.Unmap(TARGET, 0));
+    a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
     export = NbdUri.parse("nbd://%s/vol".formatted(address));
     awaitWritable(); // The node may learn only later that there is no LUN.
@@ -124,7 +126,7 @@ class NbdWritersTest {
       initiator.write(0, 1);
     }
 
-    a.change(new TargetChange.Unmap(TARGET, 0));
+    a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     awaitWritable();
   }
 
@@ -152,7 +154,7 @@ class NbdWritersTest {
         writer.get().close();
       }
       if (mapped) {
-        a.change(new TargetChange.Unmap(TARGET, 0));
+        a.change(new TargetChangeRequest.Unmap(TARGET, 0));
         awaitWritable();
       }
     }

@@ -9,8 +9,8 @@ import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.node.IscsiHosts.Host;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
@@ -27,7 +27,7 @@ class ProxyHeadsTest {
 
   /** Returns whether, according to this head, initiators can use every running head. */
   private static boolean isLinked(Host host) throws IOException {
-    HeadsStatus status = host.node.ask(new NodeRequest.Heads());
+    IscsiHeadsStatus status = host.node.ask(new NodeRequest.Heads());
     return status.link().filter(link -> link.state().equals("up")).isPresent()
         && status.heads().stream()
             .filter(head -> head.state().equals("up"))
@@ -38,7 +38,7 @@ class ProxyHeadsTest {
   @Test
   void theMasterCarriesOutWhatComesToTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       await().until(() -> isLinked(a) && isLinked(b));
       try (PlainInitiator byA = PlainInitiator.loginPatiently(a.awaitPortal());
@@ -68,7 +68,7 @@ class ProxyHeadsTest {
   @Test
   void theLastArrayIsNotStoppedUnderInitiatorsOfTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       await().until(() -> isLinked(a) && isLinked(b));
       var _ = b.node.ask(new NodeRequest.Stop("vol"));
@@ -82,21 +82,21 @@ class ProxyHeadsTest {
     }
   }
 
-  private static Optional<HeadsStatus.Link> link(Host host) throws IOException {
-    return host.node.<HeadsStatus>ask(new NodeRequest.Heads()).link();
+  private static Optional<IscsiHeadsStatus.Link> link(Host host) throws IOException {
+    return host.node.<IscsiHeadsStatus>ask(new NodeRequest.Heads()).link();
   }
 
   @Tag("slow")
   @Test
   void aThirdHeadWaitsUntilOneOfTheTwoDies() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
-      Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
+      Host a = hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY));
       Host b = hosts.start("b");
       await().until(() -> isLinked(a) && isLinked(b));
       Host c = hosts.start("c");
       await()
           .untilAsserted(() ->
-              assertThat(link(c).flatMap(HeadsStatus.Link::reason))
+              assertThat(link(c).flatMap(IscsiHeadsStatus.Link::reason))
                   .contains(
                       "the interlink connects only two nodes, which are a and b; c is one too many"));
 
@@ -114,7 +114,7 @@ class ProxyHeadsTest {
   @Test
   void aNodeWithoutAnInterlinkMakesNoSuchTarget() throws Exception {
     try (var hosts = new IscsiHosts(directory, false)) {
-      assertThatThrownBy(() -> hosts.startWithTarget(Optional.of(TargetMode.PROXY)))
+      assertThatThrownBy(() -> hosts.startWithTarget(Optional.of(IscsiTargetMultipathMode.PROXY)))
           .isInstanceOf(CommandException.class)
           .hasMessageContaining("start them with --interlink");
     }

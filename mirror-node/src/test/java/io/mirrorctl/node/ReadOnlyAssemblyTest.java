@@ -13,8 +13,8 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.process.Node;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -32,7 +32,7 @@ class ReadOnlyAssemblyTest {
 
   @TempDir private Path directory;
   private List<String> disks;
-  private Node node;
+  private NodeDaemon node;
 
   @BeforeEach
   void start() throws Exception {
@@ -40,7 +40,7 @@ class ReadOnlyAssemblyTest {
     new NewFiles(files, 8 << 20, 64 << 10).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     disks = files.stream().map(Path::toString).toList();
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n1")
                 .withTargets(
                     new TargetConfig(
@@ -77,11 +77,11 @@ class ReadOnlyAssemblyTest {
 
   @Test
   void initiatorsNeverGetTheOldDataThatSomebodyLooksAt() throws Exception {
-    for (TargetChange change :
+    for (TargetChangeRequest change :
         List.of(
-            new TargetChange.Create(TARGET, Optional.empty()),
-            new TargetChange.Map(TARGET, "vol"),
-            new TargetChange.Allow(TARGET, TargetChange.ANY))) {
+            new TargetChangeRequest.Create(TARGET, Optional.empty()),
+            new TargetChangeRequest.Map(TARGET, "vol"),
+            new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
       var _ = node.ask(new NodeRequest.ChangeTarget(change));
     }
     try (PlainInitiator initiator = login()) {

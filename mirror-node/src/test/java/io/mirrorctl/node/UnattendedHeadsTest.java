@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.nio.file.Path;
 import java.util.List;
@@ -25,7 +25,7 @@ class UnattendedHeadsTest {
     try (var hosts = new IscsiHosts(directory, false)) {
       IscsiHosts.Host a = hosts.start("a", IscsiHosts.PORTAL);
       IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
-      String _ = a.change(new TargetChange.Create(IscsiHosts.TARGET));
+      String _ = a.change(new TargetChangeRequest.Create(IscsiHosts.TARGET));
       String _ = a.change(IscsiHosts.map());
 
       var _ = a.node.ask(new NodeRequest.Stop("vol"));
@@ -59,7 +59,8 @@ class UnattendedHeadsTest {
       IscsiHosts.Host a = hosts.start("a", IscsiHosts.PORTAL);
       String _ =
           a.change(
-              new TargetChange.Create(IscsiHosts.TARGET, Optional.of(TargetMode.ACTIVE_ACTIVE)));
+              new TargetChangeRequest.Create(
+                  IscsiHosts.TARGET, Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE)));
       IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
       await()
           .atMost(TestTimeout.AFTER)

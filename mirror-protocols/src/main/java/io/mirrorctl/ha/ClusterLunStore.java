@@ -1,12 +1,12 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordCodec;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;
@@ -17,11 +17,11 @@ import java.util.UUID;
  * The store for a LUN record that is kept in the cluster. Threading: may be used by one thread at a
  * time.
  */
-final class ClusterLunStore implements LunStore {
+final class ClusterLunStore implements LunRecordStore {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final int MAX_POLLS = 50;
 
-  private final ClusterLunGateManager gates;
+  private final ClusterLunAdmissionManager gates;
   private final UUID array;
 
   /**
@@ -39,7 +39,7 @@ final class ClusterLunStore implements LunStore {
   /** The version of the record in the store. */
   private OptionalInt stored = OptionalInt.empty();
 
-  ClusterLunStore(ClusterLunGateManager gates, UUID array) {
+  ClusterLunStore(ClusterLunAdmissionManager gates, UUID array) {
     this.gates = gates;
     this.array = array;
   }
@@ -51,12 +51,12 @@ final class ClusterLunStore implements LunStore {
 
   @Override
   public int maxBytes() {
-    return SharedRecords.MAX_BYTES;
+    return ClusterTextRecordStore.MAX_BYTES;
   }
 
   @Override
   public Optional<LunRecord> load() throws IOException {
-    Optional<SharedRecord> found =
+    Optional<ClusterTextRecord> found =
         Await.done(gates.luns().read(array.toString()), "reading " + this);
     stored = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
     if (found.isEmpty()) {

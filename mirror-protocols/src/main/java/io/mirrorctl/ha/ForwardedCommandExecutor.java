@@ -4,11 +4,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.link.LinkRequestResult;
-import io.mirrorctl.ha.link.LinkSession;
+import io.mirrorctl.ha.link.InterlinkRequestResult;
+import io.mirrorctl.ha.link.InterlinkSession;
 import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.RemoteSession;
+import io.mirrorctl.scsi.ForwardedInitiatorSession;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -58,11 +58,11 @@ final class ForwardedCommandExecutor {
   /** The maximum number of memory pages for command data, which amounts to 64 MiB. */
   private static final int MAX_PAGES = 16 << 10;
 
-  private final LinkSession link;
+  private final InterlinkSession link;
   private final Function<String, Optional<ScsiTarget>> targets;
   private final Env env;
-  private final SessionAnnouncement.Reader introduction = new SessionAnnouncement.Reader();
-  private final Map<Long, RemoteSession> guests = new ConcurrentHashMap<>();
+  private final PeerSessionAnnouncement.Reader introduction = new PeerSessionAnnouncement.Reader();
+  private final Map<Long, ForwardedInitiatorSession> guests = new ConcurrentHashMap<>();
   private final Map<Long, Running> running = new ConcurrentHashMap<>();
   private final Semaphore pages = new Semaphore(MAX_PAGES, true);
   private volatile boolean lost;
@@ -73,7 +73,7 @@ final class ForwardedCommandExecutor {
    * @param targets looks up the targets of this head by name
    */
   ForwardedCommandExecutor(
-      LinkSession link, Function<String, Optional<ScsiTarget>> targets, Env env) {
+      InterlinkSession link, Function<String, Optional<ScsiTarget>> targets, Env env) {
     this.link = link;
     this.targets = targets;
     this.env = env;
@@ -88,7 +88,7 @@ final class ForwardedCommandExecutor {
         }
       }
       case SESSION_OVER -> {
-        RemoteSession guest = guests.remove(id);
+        ForwardedInitiatorSession guest = guests.remove(id);
         if (guest != null) {
           guest.close();
         }
@@ -110,15 +110,14 @@ final class ForwardedCommandExecutor {
     }
   }
 
-  private void registerSession(long id, SessionAnnouncement who) throws ProtocolViolation {
+  private void registerSession(long id, PeerSessionAnnouncement who) throws ProtocolViolation {
     if (guests.size() >= MAX_SESSIONS) {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
-    if (target
-        .isPresent()) { // If this head does not serve the target, the session's commands are
-                        // refused.
-      RemoteSession guest = target.get().acceptGuest(who.session(), who.known());
+    if (target.isPresent()) { // If this head does not serve the target, the session's commands are
+      // refused.
+      ForwardedInitiatorSession guest = target.get().acceptGuest(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
       }
@@ -130,7 +129,7 @@ final class ForwardedCommandExecutor {
     if (running.putIfAbsent(id, one) != null || running.size() > MAX_COMMANDS) {
       throw new ProtocolViolation("the other head sent more commands than it may send");
     }
-    ByteBuffer came = LinkSession.inlineData(message);
+    ByteBuffer came = InterlinkSession.inlineData(message);
     if (came.hasRemaining()) {
       one.take(came);
     } else if (pages.tryAcquire(one.pages())) {
@@ -146,13 +145,13 @@ final class ForwardedCommandExecutor {
   /** Handles the loss of the link. No further command starts to modify anything. */
   void lost() {
     lost = true;
-    guests.values().forEach(RemoteSession::close);
+    guests.values().forEach(ForwardedInitiatorSession::close);
   }
 
   /** A command that the other head has forwarded. */
   private final class Running implements ScsiCommand.Caller {
     private final long id;
-    private final @Nullable RemoteSession guest;
+    private final @Nullable ForwardedInitiatorSession guest;
     private final UUID unit;
     private final byte[] cdb;
     private final boolean sends;
@@ -260,8 +259,8 @@ final class ForwardedCommandExecutor {
       if (!sends) {
         link.begin(this::start);
       } else if (allocateBuffer()) {
-        LinkRequestResult begun = link.pull(there, data, this::fetched);
-        if (begun != LinkRequestResult.WAIT) {
+        InterlinkRequestResult begun = link.pull(there, data, this::fetched);
+        if (begun != InterlinkRequestResult.WAIT) {
           fetched(begun);
         }
       }
@@ -293,16 +292,18 @@ final class ForwardedCommandExecutor {
             "{0}: not enough memory for a forwarded command: {1}",
             link,
             e.toString());
-        end(ForwardedResult.of(ScsiStatus.BUSY));
+        end(ForwardedCommandResult.of(ScsiStatus.BUSY));
         return false;
       }
     }
 
-    private void fetched(LinkRequestResult how) {
-      if (how == LinkRequestResult.SUCCESS) {
+    private void fetched(InterlinkRequestResult how) {
+      if (how == InterlinkRequestResult.SUCCESS) {
         link.begin(this::start);
       } else {
-        end(ForwardedResult.of(ScsiStatus.BUSY)); // The other head has abandoned the command.
+        end(
+            ForwardedCommandResult.of(
+                ScsiStatus.BUSY)); // The other head has abandoned the command.
       }
     }
 
@@ -311,18 +312,18 @@ final class ForwardedCommandExecutor {
       run(() -> {
         if (guest == null) {
           // This head does not currently serve the target.
-          end(ForwardedResult.of(ScsiStatus.BUSY));
+          end(ForwardedCommandResult.of(ScsiStatus.BUSY));
           return;
         }
         ScsiCommand taken = guest.take(unit, cdb, version);
         command = taken;
         if (aborted) {
-          end(ForwardedResult.of(ScsiStatus.UNANSWERED));
+          end(ForwardedCommandResult.of(ScsiStatus.UNANSWERED));
           return;
         }
         visit = visits ? taken.visit() : null;
         if (visit == Visit.REFUSED) {
-          end(ForwardedResult.AGAIN);
+          end(ForwardedCommandResult.AGAIN);
           return;
         }
         if (data != null) { // Use no more data than the CDB specifies.
@@ -347,7 +348,7 @@ final class ForwardedCommandExecutor {
       run(() -> {
         ScsiResult result = command.execute(data == null ? null : data.position(0), this);
         if (result == null) {
-          end(ForwardedResult.AGAIN);
+          end(ForwardedCommandResult.AGAIN);
         } else {
           answer(result);
         }
@@ -373,8 +374,8 @@ final class ForwardedCommandExecutor {
       }
     }
 
-    private static ForwardedResult failed() {
-      return new ForwardedResult(
+    private static ForwardedCommandResult failed() {
+      return new ForwardedCommandResult(
           ScsiStatus.CHECK_CONDITION, Sense.INTERNAL_FAILURE.encode(false), 0, 0, null);
     }
 
@@ -384,13 +385,13 @@ final class ForwardedCommandExecutor {
       int length = returned == null ? 0 : returned.remaining();
       if (length == 0) {
         result.release();
-        end(new ForwardedResult(result.status(), result.sense(), 0, 0, null));
+        end(new ForwardedCommandResult(result.status(), result.sense(), 0, 0, null));
       } else if (sends || length > there.length()) {
         result.release();
         end(failed());
       } else {
-        ForwardedResult said =
-            complete(new ForwardedResult(result.status(), result.sense(), length, 0, null));
+        ForwardedCommandResult said =
+            complete(new ForwardedCommandResult(result.status(), result.sense(), length, 0, null));
         Consumer<ByteBuffer> content =
             message -> said.write(ProxyMessageType.RESULT.begin(message));
         Runnable whenGone =
@@ -399,31 +400,31 @@ final class ForwardedCommandExecutor {
               free();
             };
         running.remove(id);
-        LinkRequestResult begun =
+        InterlinkRequestResult begun =
             link.acceptsInline(length)
                 ? link.sendInline(id, content, returned, whenGone)
                 : link.push(returned, there.part(0, length), id, content, _ -> whenGone.run());
-        if (begun != LinkRequestResult.WAIT && begun != LinkRequestResult.SUCCESS) {
+        if (begun != InterlinkRequestResult.WAIT && begun != InterlinkRequestResult.SUCCESS) {
           result.release();
-          end(ForwardedResult.of(ScsiStatus.BUSY));
+          end(ForwardedCommandResult.of(ScsiStatus.BUSY));
         }
       }
     }
 
-    private ForwardedResult complete(ForwardedResult result) {
-      ForwardedResult ofVisit =
+    private ForwardedCommandResult complete(ForwardedCommandResult result) {
+      ForwardedCommandResult ofVisit =
           visits && visit == null ? result.of(Visit.REFUSED) : result.of(visit);
       return guest == null ? ofVisit : ofVisit.withBlocks(guest.blocks(unit));
     }
 
     /** Reports to the other head that the command has ended and will have no further effect. */
-    private void end(ForwardedResult result) {
-      ForwardedResult said = complete(result);
+    private void end(ForwardedCommandResult result) {
+      ForwardedCommandResult said = complete(result);
       running.remove(id);
       free();
-      LinkRequestResult sent =
+      InterlinkRequestResult sent =
           link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
-      if (sent == LinkRequestResult.BUSY) {
+      if (sent == InterlinkRequestResult.BUSY) {
         // Without a response, the other head would wait forever, so close the link.
         link.end("there is no room to send a response");
       }

@@ -8,14 +8,14 @@ import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.link.LinkRequestResult;
-import io.mirrorctl.ha.link.LinkSession;
+import io.mirrorctl.ha.link.InterlinkRequestResult;
+import io.mirrorctl.ha.link.InterlinkSession;
 import io.mirrorctl.ha.link.RemoteBufferHandle;
 import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
 import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.MasterForwardingPath.ForwardedCommand;
-import io.mirrorctl.scsi.MasterForwardingPath.LostException;
+import io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand;
+import io.mirrorctl.scsi.LunMasterCommandForwarder.LostException;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.state.NexusSession;
@@ -80,7 +80,7 @@ final class ForwardedCommandSender {
    */
   private static final int DRIFT = 100;
 
-  private final LinkSession link;
+  private final InterlinkSession link;
   private final Set<NexusSession> known;
   private final Env env;
   private final Semaphore places = new Semaphore(MAX_IN_FLIGHT, true);
@@ -117,7 +117,7 @@ final class ForwardedCommandSender {
    * @param known the sessions that have sent commands over an earlier connection; the sessions of
    *     this connection are added to it
    */
-  ForwardedCommandSender(LinkSession link, Set<NexusSession> known, Env env) {
+  ForwardedCommandSender(InterlinkSession link, Set<NexusSession> known, Env env) {
     this.link = link;
     this.known = known;
     this.env = env;
@@ -132,7 +132,7 @@ final class ForwardedCommandSender {
 
   /**
    * Forwards a command and waits for its result; see {@link
-   * io.mirrorctl.scsi.MasterForwardingPath#execute}.
+   * io.mirrorctl.scsi.LunMasterCommandForwarder#execute}.
    */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
     places.acquireUninterruptibly();
@@ -149,7 +149,8 @@ final class ForwardedCommandSender {
   }
 
   /**
-   * Forwards a command without blocking; see {@link io.mirrorctl.scsi.MasterForwardingPath#start}.
+   * Forwards a command without blocking; see {@link
+   * io.mirrorctl.scsi.LunMasterCommandForwarder#start}.
    */
   boolean start(Batch batch, ForwardedCommand forwarded) {
     boolean takesVisits = knowsVisits && !isHeldUp;
@@ -203,7 +204,7 @@ final class ForwardedCommandSender {
     }
   }
 
-  private static DeviceException notForwarded(LinkRequestResult why) {
+  private static DeviceException notForwarded(InterlinkRequestResult why) {
     return new DeviceException(
         IoFailure.BUSY, "cannot forward the request to the master now: " + why);
   }
@@ -225,7 +226,7 @@ final class ForwardedCommandSender {
       return other;
     }
     long number = last.incrementAndGet();
-    for (ByteBuffer part : SessionAnnouncement.encode(session, known.contains(session))) {
+    for (ByteBuffer part : PeerSessionAnnouncement.encode(session, known.contains(session))) {
       send(ProxyMessageType.SESSION, number, part);
     }
     announced.put(session, number);
@@ -237,13 +238,13 @@ final class ForwardedCommandSender {
   void ended(NexusSession session) {
     Long number = announced.remove(session);
     if (number != null) {
-      LinkRequestResult _ = link.send(number, ProxyMessageType.SESSION_OVER::begin);
+      InterlinkRequestResult _ = link.send(number, ProxyMessageType.SESSION_OVER::begin);
     }
   }
 
   private void send(ProxyMessageType word, long id, ByteBuffer content) throws DeviceException {
-    LinkRequestResult sent = link.send(id, message -> word.begin(message).put(content));
-    if (sent != LinkRequestResult.SUCCESS) {
+    InterlinkRequestResult sent = link.send(id, message -> word.begin(message).put(content));
+    if (sent != InterlinkRequestResult.SUCCESS) {
       throw notForwarded(sent);
     }
   }
@@ -256,7 +257,7 @@ final class ForwardedCommandSender {
     if (one == null) {
       throw new ProtocolViolation("received a completion for a command that was not sent");
     }
-    one.take(ForwardedResult.read(message), LinkSession.inlineData(message));
+    one.take(ForwardedCommandResult.read(message), InterlinkSession.inlineData(message));
     one.end();
   }
 
@@ -273,7 +274,7 @@ final class ForwardedCommandSender {
     private final ForwardedCommand forwarded;
     private final long session;
     private final Consumer<PendingCommand> whenOver;
-    private volatile @Nullable ForwardedResult result;
+    private volatile @Nullable ForwardedCommandResult result;
 
     /**
      * The buffer for the data that the command returns, or null if the command sends data to the
@@ -314,7 +315,7 @@ final class ForwardedCommandSender {
         if (!isLoaded) {
           loan = link.lend(memory, data == null ? Access.WRITE : Access.READ);
           if (loan == null) {
-            throw notForwarded(LinkRequestResult.BUSY);
+            throw notForwarded(InterlinkRequestResult.BUSY);
           }
         }
         waiting.put(id, this);
@@ -322,11 +323,11 @@ final class ForwardedCommandSender {
         Region place = loan == null ? new Region(-1, 0, 0, memory.remaining()) : loan.place();
         Consumer<ByteBuffer> command =
             message -> write(ProxyMessageType.EXECUTE.begin(message), place);
-        LinkRequestResult sent =
+        InterlinkRequestResult sent =
             isLoaded && data != null
                 ? link.sendInline(id, command, data, () -> {})
                 : link.send(id, command);
-        if (sent != LinkRequestResult.SUCCESS) {
+        if (sent != InterlinkRequestResult.SUCCESS) {
           throw notForwarded(sent);
         }
       } catch (DeviceException | RuntimeException | Error e) {
@@ -381,9 +382,9 @@ final class ForwardedCommandSender {
     /** Reports the state of the command's initiator to the other head. */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {
-        LinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::begin);
+        InterlinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::begin);
       } else if (forwarded.modifies() && forwarded.countsFor() > 0) {
-        LinkRequestResult _ =
+        InterlinkRequestResult _ =
             link.send(id, message -> putValidity(ProxyMessageType.COUNTS.begin(message)));
       }
     }
@@ -393,7 +394,7 @@ final class ForwardedCommandSender {
      *
      * @param returned the data that arrived with the result
      */
-    void take(ForwardedResult end, ByteBuffer returned) throws ProtocolViolation {
+    void take(ForwardedCommandResult end, ByteBuffer returned) throws ProtocolViolation {
       if (returned.hasRemaining()) {
         if (room == null || returned.remaining() != end.length() || end.length() > room.limit()) {
           throw new ProtocolViolation(
@@ -422,7 +423,7 @@ final class ForwardedCommandSender {
      * still waiting for the command.
      */
     @Nullable ScsiResult outcome() throws DeviceException {
-      ForwardedResult end = result;
+      ForwardedCommandResult end = result;
       boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
       ScsiResult of =
           end == null || end.status() == null || isFailedVisit ? null : end.toScsi(room);
@@ -438,7 +439,7 @@ final class ForwardedCommandSender {
      * Processes the outcome of a command that was forwarded to the owner of its range, and returns
      * whether this head must execute the command itself.
      */
-    private boolean hasFailed(ForwardedResult end) {
+    private boolean hasFailed(ForwardedCommandResult end) {
       if (end.visit() == null) {
         knowsVisits = false;
       } else if (end.visit() == Visit.LAST) {
@@ -453,7 +454,7 @@ final class ForwardedCommandSender {
      */
     private DeviceException awaitExpiry() {
       if (!forwarded.modifies()) {
-        return notForwarded(LinkRequestResult.DISCONNECTED);
+        return notForwarded(InterlinkRequestResult.DISCONNECTED);
       }
       for (long left = until - env.ticker().read(); left > 0; left = until - env.ticker().read()) {
         var past = new CountDownLatch(1);

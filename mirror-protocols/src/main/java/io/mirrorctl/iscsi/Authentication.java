@@ -3,9 +3,9 @@ package io.mirrorctl.iscsi;
 import static io.mirrorctl.iscsi.Login.LoginStatus.AUTHENTICATION_FAILED;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
 import io.mirrorctl.iscsi.Login.LoginRefusal;
-import io.mirrorctl.iscsi.TargetDirectory.Chap;
-import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;

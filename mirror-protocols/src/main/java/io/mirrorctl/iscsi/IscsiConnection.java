@@ -6,13 +6,13 @@ import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
 import io.mirrorctl.iscsi.IscsiSessionRegistry.SessionKey;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginStatus;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.MessageTransferTimeout;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.net.Quota;
-import io.mirrorctl.net.StallTimer;
-import io.mirrorctl.net.Transport;
+import io.mirrorctl.net.ResourceUsageLimiter;
 import io.mirrorctl.scsi.Nexus;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -74,7 +74,7 @@ final class IscsiConnection
   /**
    * The quota against which this connection is counted; initially the quota of logins in progress.
    */
-  private Quota quota;
+  private ResourceUsageLimiter quota;
 
   /**
    * Creates a connection. The caller must already have counted it against the quota of logins in
@@ -102,7 +102,7 @@ final class IscsiConnection
   }
 
   /** Moves this connection to another quota. Returns false if that quota is exhausted. */
-  private boolean moveTo(Quota next) {
+  private boolean moveTo(ResourceUsageLimiter next) {
     if (!next.tryTake()) {
       return false;
     }
@@ -236,8 +236,8 @@ final class IscsiConnection
    * Processes login requests. Returns the session to serve, or null if the login did not succeed.
    */
   private @Nullable IscsiSession login() throws IOException, InterruptedException {
-    Transport transport = Transport.plain(line);
-    var patience = new StallTimer(server.env().ticker(), server.config().stallLimit());
+    BlockingByteStream transport = BlockingByteStream.plain(line);
+    var patience = new MessageTransferTimeout(server.env().ticker(), server.config().stallLimit());
     var pdu = new PduReader(new ConnectionInputBuffer(transport, inputMemory), patience);
     var login = new Login(server.targets(), server.env().random());
     var responses = new LoginPduCodec(transport);
@@ -269,9 +269,9 @@ final class IscsiConnection
   /** Starts the negotiated session and returns the login response to send. */
   private LoginAnswer admit(
       LoginAnswer answer,
-      Transport transport,
+      BlockingByteStream transport,
       PduReader pdu,
-      StallTimer patience,
+      MessageTransferTimeout patience,
       LoginPduCodec responses)
       throws InterruptedException {
     LoginParameters agreed = answer.agreed().orElseThrow();
@@ -314,7 +314,7 @@ final class IscsiConnection
                     known.initiator(),
                     known.group(),
                     () -> end("the target is not offered to the initiator any more"));
-      } catch (TargetDirectory.Unavailable e) {
+      } catch (IscsiTargetLookup.Unavailable e) {
         return LoginAnswer.refused(LoginStatus.SERVICE_UNAVAILABLE, e.getMessage());
       }
     }

@@ -26,7 +26,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.function.Consumer;
 
 /**
- * An iSCSI server that exports the logical units of {@link TargetDirectory} to initiators.
+ * An iSCSI server that exports the logical units of {@link IscsiTargetLookup} to initiators.
  *
  * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
@@ -70,7 +70,7 @@ public final class IscsiServer implements Closeable {
    *     has been started
    */
   public static IscsiServer start(
-      IscsiConfig config, TargetDirectory targets, Consumer<List<Endpoint>> listens, Env env)
+      IscsiConfig config, IscsiTargetLookup targets, Consumer<List<Endpoint>> listens, Env env)
       throws IOException {
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.portals(), config.allowed());
     var server = new IscsiServer(IscsiServerResources.of(config, targets, env), listeners);

@@ -1,10 +1,10 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionResources;
 import io.mirrorctl.net.ConnectionWatchdog;
-import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.PayloadMemoryLimiter;
+import io.mirrorctl.net.ResourceUsageLimiter;
+import io.mirrorctl.net.ServerConnectionSettings;
 
 /**
  * The resources that all connections of one iSCSI server share.
@@ -20,17 +20,17 @@ import io.mirrorctl.net.Quota;
 record IscsiServerResources(
     Env env,
     IscsiConfig config,
-    TargetDirectory targets,
-    ByteBudget little,
-    ByteBudget asked,
-    ByteBudget unasked,
-    Quota extraThreads,
+    IscsiTargetLookup targets,
+    PayloadMemoryLimiter little,
+    PayloadMemoryLimiter asked,
+    PayloadMemoryLimiter unasked,
+    ResourceUsageLimiter extraThreads,
     ConnectionWatchdog watch,
     IscsiSessionRegistry sessions,
-    Quota logins,
-    Quota places,
-    Quota discoveries,
-    Quota penalties) {
+    ResourceUsageLimiter logins,
+    ResourceUsageLimiter places,
+    ResourceUsageLimiter discoveries,
+    ResourceUsageLimiter penalties) {
 
   /**
    * The request limit per connection. The limit exceeds the command window to leave room for
@@ -44,26 +44,26 @@ record IscsiServerResources(
    */
   private static final int THREADS = 2048;
 
-  static IscsiServerResources of(IscsiConfig config, TargetDirectory targets, Env env) {
+  static IscsiServerResources of(IscsiConfig config, IscsiTargetLookup targets, Env env) {
     long asked = config.inFlightBytes() / 4 * 3;
     long unasked = config.inFlightBytes() - asked;
     return new IscsiServerResources(
         env,
         config,
         targets,
-        new ByteBudget(Long.MAX_VALUE, Long.MAX_VALUE),
-        new ByteBudget(asked, config.inFlightBytes() / 4),
-        new ByteBudget(unasked, unasked),
-        new Quota(THREADS),
+        new PayloadMemoryLimiter(Long.MAX_VALUE, Long.MAX_VALUE),
+        new PayloadMemoryLimiter(asked, config.inFlightBytes() / 4),
+        new PayloadMemoryLimiter(unasked, unasked),
+        new ResourceUsageLimiter(THREADS),
         new ConnectionWatchdog(env),
         new IscsiSessionRegistry(env.ticker()),
-        new Quota(config.logins()),
-        new Quota(config.sessions()),
-        new Quota(config.logins()),
-        new Quota(config.logins()));
+        new ResourceUsageLimiter(config.logins()),
+        new ResourceUsageLimiter(config.sessions()),
+        new ResourceUsageLimiter(config.logins()),
+        new ResourceUsageLimiter(config.logins()));
   }
 
-  ConnectionResources terms() {
-    return new ConnectionResources(env, watch, extraThreads, REQUESTS, config.stallLimit());
+  ServerConnectionSettings terms() {
+    return new ServerConnectionSettings(env, watch, extraThreads, REQUESTS, config.stallLimit());
   }
 }

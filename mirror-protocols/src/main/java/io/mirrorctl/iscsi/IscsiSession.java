@@ -4,10 +4,10 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.MessageTransferTimeout;
 import io.mirrorctl.net.RequestDispatcher;
-import io.mirrorctl.net.StallTimer;
-import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.io.IOException;
@@ -66,12 +66,12 @@ final class IscsiSession
   private final LoginParameters agreed;
   private final @Nullable Nexus nexus;
   private final LifecycleListener lifecycleListener;
-  private final StallTimer receiveTimeout;
-  private final MessageReader reader;
+  private final MessageTransferTimeout receiveTimeout;
+  private final InitiatorRequestReader reader;
   private final TaskTable tasks = new TaskTable();
   private final CommandWindow window;
   private final SessionMemoryBudget memory;
-  private final ConnectionLease lease;
+  private final InitiatorLivenessLease lease;
   private final RequestDispatcher<IscsiMessage, IscsiMessage> exchange;
 
   /** The number of notices that are waiting to be sent. */
@@ -85,7 +85,7 @@ final class IscsiSession
    * The timeout that ends a discovery session, so that other initiators can use the discovery
    * quota; null in a normal session.
    */
-  private final @Nullable StallTimer discoveryTimeout;
+  private final @Nullable MessageTransferTimeout discoveryTimeout;
 
   /**
    * The time of the last check for overdue write data. Only the connection watchdog uses this
@@ -119,9 +119,9 @@ final class IscsiSession
    */
   IscsiSession(
       String peer,
-      Transport transport,
+      BlockingByteStream transport,
       PduReader pdu,
-      StallTimer patience,
+      MessageTransferTimeout patience,
       LoginParameters agreed,
       int command,
       int status,
@@ -141,8 +141,8 @@ final class IscsiSession
             server.little().share(),
             server.asked().share(),
             server.unasked().share());
-    this.lease = new ConnectionLease(server.env());
-    this.reader = new MessageReader(this, pdu, agreed, window, memory, lease, texts);
+    this.lease = new InitiatorLivenessLease(server.env());
+    this.reader = new InitiatorRequestReader(this, pdu, agreed, window, memory, lease, texts);
     this.exchange =
         new RequestDispatcher<>(
             peer + " " + agreed.initiator().name(),
@@ -257,8 +257,8 @@ final class IscsiSession
    * Starts and returns a timeout within which the initiator must send the given number of data
    * bytes.
    */
-  StallTimer startDataTimeout(int bytes) {
-    var patience = new StallTimer(exchange.ticker(), server.config().stallLimit());
+  MessageTransferTimeout startDataTimeout(int bytes) {
+    var patience = new MessageTransferTimeout(exchange.ticker(), server.config().stallLimit());
     patience.begin(bytes);
     return patience;
   }
@@ -587,7 +587,7 @@ final class IscsiSession
     if (lease.isTimedOut()) {
       exchange.cut(
           "closed, the initiator has not answered a ping for %d s"
-              .formatted(ConnectionLease.SILENCE.toSeconds()),
+              .formatted(InitiatorLivenessLease.SILENCE.toSeconds()),
           Level.WARNING);
     } else if (discoveryTimeout != null && discoveryTimeout.isExpired(now)) {
       exchange.cut("closed, the discovery session timed out", Level.INFO);

@@ -5,8 +5,8 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.DualClockTimestamp;
-import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.StallTimer;
+import io.mirrorctl.net.MessageTransferTimeout;
+import io.mirrorctl.net.PayloadMemoryLimiter;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -48,7 +48,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   private final Owner owner;
-  private final ConnectionLease lease;
+  private final InitiatorLivenessLease lease;
   private final Ticker ticker;
   private final int tag;
   private final long lun;
@@ -86,12 +86,12 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile long sequenceBegan;
 
   /** The timeout for the data that the initiator still has to send. */
-  private volatile @Nullable StallTimer patience;
+  private volatile @Nullable MessageTransferTimeout patience;
 
   private @Nullable ByteBuffer data;
   private int received;
 
-  private ByteBudget.@Nullable Share budget;
+  private PayloadMemoryLimiter.@Nullable Share budget;
   private int held;
 
   private @Nullable ScsiResult result;
@@ -121,7 +121,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean over;
 
   /** Creates a task for the command whose header has been read. */
-  IscsiTask(Owner owner, Nexus nexus, PduReader pdu, ConnectionLease lease, Ticker ticker) {
+  IscsiTask(Owner owner, Nexus nexus, PduReader pdu, InitiatorLivenessLease lease, Ticker ticker) {
     this.owner = owner;
     this.lease = lease;
     this.ticker = ticker;
@@ -198,7 +198,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Records the memory that is charged to this task, and releases the previous charge. */
-  void holds(ByteBudget.Share share, int bytes) {
+  void holds(PayloadMemoryLimiter.Share share, int bytes) {
     if (budget != null) {
       budget.give(held);
     }
@@ -252,19 +252,19 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     DataOut sequences = dataOut;
     return sequences != null
         && !sequences.isOver()
-        && ticker.read() - sequenceBegan < ConnectionLease.LENGTH.toNanos();
+        && ticker.read() - sequenceBegan < InitiatorLivenessLease.LENGTH.toNanos();
   }
 
   /**
    * Sets the timeout for the data that the initiator must now send. Null means that no data is due.
    */
-  void setDataTimeout(@Nullable StallTimer until) {
+  void setDataTimeout(@Nullable MessageTransferTimeout until) {
     patience = until;
   }
 
   /** Returns whether the initiator's data is overdue at the given ticker time. */
   boolean isOverdue(long now) {
-    StallTimer until = patience;
+    MessageTransferTimeout until = patience;
     return until != null && (!complete || isAwaitingData()) && until.isExpired(now);
   }
 

@@ -16,8 +16,8 @@ import static java.util.Objects.requireNonNull;
 
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
-import io.mirrorctl.iscsi.TargetDirectory.Chap;
-import io.mirrorctl.iscsi.TargetDirectory.Offer;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Offer;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -58,7 +58,7 @@ final class Login {
 
   private static final CharMatcher FOREIGN = CharMatcher.inRange('!', '~').negate();
 
-  private final TargetDirectory targets;
+  private final IscsiTargetLookup targets;
   private final RandomGenerator random;
 
   private final TextInput input = new TextInput();
@@ -82,7 +82,7 @@ final class Login {
   private record Peer(
       InitiatorPort initiator, Optional<Offer> offer, Authentication authentication) {}
 
-  Login(TargetDirectory targets, RandomGenerator random) {
+  Login(IscsiTargetLookup targets, RandomGenerator random) {
     this.targets = targets;
     this.random = random;
   }

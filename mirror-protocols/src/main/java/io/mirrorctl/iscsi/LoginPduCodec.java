@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
@@ -18,7 +18,7 @@ final class LoginPduCodec {
   private static final int CONNECTION = 20;
   private static final int STATUS = 36;
 
-  private final Transport transport;
+  private final BlockingByteStream transport;
 
   /** The initiator task tag of the current request. */
   private int tag;
@@ -29,7 +29,7 @@ final class LoginPduCodec {
   /** The status sequence number (StatSN) of the next response. */
   private int status = 1;
 
-  LoginPduCodec(Transport transport) {
+  LoginPduCodec(BlockingByteStream transport) {
     this.transport = transport;
   }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.iscsi.TargetDirectory.Offer;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Offer;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;

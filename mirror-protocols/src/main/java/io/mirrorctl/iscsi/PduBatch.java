@@ -2,9 +2,9 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.iscsi.Pdu.Digest;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.OutgoingMessageQueue;
-import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -30,7 +30,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
 
   private final LoginParameters agreed;
   private final CommandWindow window;
-  private final ConnectionLease lease;
+  private final InitiatorLivenessLease lease;
   private final BooleanSupplier dataArrives;
   private final Consumer<IscsiTask> leaving;
   private final GatheringWriteBuffer out;
@@ -68,7 +68,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
       LoginParameters agreed,
       int status,
       CommandWindow window,
-      ConnectionLease lease,
+      InitiatorLivenessLease lease,
       BooleanSupplier dataArrives,
       Consumer<IscsiTask> leaving,
       AlignedBuffers memory) {
@@ -95,7 +95,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   }
 
   @Override
-  public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+  public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
     while (out.writeTo(transport, mayWait)) {
       if (unfinished == null) {
         return true;

@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.iscsi.Pdu.Digest;
 import io.mirrorctl.net.ConnectionInputBuffer;
+import io.mirrorctl.net.MessageTransferTimeout;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -20,7 +20,7 @@ final class PduReader {
   private static final int LONG_CDB = 1;
 
   private final ConnectionInputBuffer input;
-  private final StallTimer patience;
+  private final MessageTransferTimeout patience;
   private final ByteBuffer header = ByteBuffer.allocate(Pdu.HEADER_BYTES);
   private final Digest digest = new Digest();
 
@@ -39,7 +39,7 @@ final class PduReader {
    *
    * @param patience the timeout for a PDU that has started to arrive
    */
-  PduReader(ConnectionInputBuffer input, StallTimer patience) {
+  PduReader(ConnectionInputBuffer input, MessageTransferTimeout patience) {
     this.input = input;
     this.patience = patience;
   }

@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.PayloadMemoryLimiter;
 import java.util.ArrayDeque;
 
 /**
@@ -24,9 +24,9 @@ final class SessionMemoryBudget {
   static final int SMALL_BUFFER_BYTES = 16 << 10;
 
   private final Env env;
-  private final ByteBudget.Share little;
-  private final ByteBudget.Share asked;
-  private final ByteBudget.Share unasked;
+  private final PayloadMemoryLimiter.Share little;
+  private final PayloadMemoryLimiter.Share asked;
+  private final PayloadMemoryLimiter.Share unasked;
 
   @GuardedBy("this")
   private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
@@ -48,7 +48,10 @@ final class SessionMemoryBudget {
    * @param unasked the share for unsolicited data that initiators send with their commands
    */
   SessionMemoryBudget(
-      Env env, ByteBudget.Share little, ByteBudget.Share asked, ByteBudget.Share unasked) {
+      Env env,
+      PayloadMemoryLimiter.Share little,
+      PayloadMemoryLimiter.Share asked,
+      PayloadMemoryLimiter.Share unasked) {
     this.env = env;
     this.little = little;
     this.asked = asked;
@@ -81,7 +84,7 @@ final class SessionMemoryBudget {
     return take(task, size <= SMALL_BUFFER_BYTES ? little : unasked, size);
   }
 
-  private static boolean take(IscsiTask task, ByteBudget.Share from, int size) {
+  private static boolean take(IscsiTask task, PayloadMemoryLimiter.Share from, int size) {
     boolean taken = from.tryTake(size);
     if (taken) {
       task.holds(from, size);

@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import com.google.common.base.Ascii;
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.iscsi.TargetDirectory.Offer;
-import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Offer;
+import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextOutput;
 import java.net.InetSocketAddress;
@@ -18,7 +18,7 @@ import java.util.Optional;
  * <p>Threading: used by one thread.
  */
 final class TextRequestHandler {
-  private final TargetDirectory targets;
+  private final IscsiTargetLookup targets;
   private final LoginParameters agreed;
   private final InetSocketAddress reached;
 
@@ -42,7 +42,7 @@ final class TextRequestHandler {
    *
    * @param reached the local address of the connection
    */
-  TextRequestHandler(TargetDirectory targets, LoginParameters agreed, InetSocketAddress reached) {
+  TextRequestHandler(IscsiTargetLookup targets, LoginParameters agreed, InetSocketAddress reached) {
     this.targets = targets;
     this.agreed = agreed;
     this.reached = reached;

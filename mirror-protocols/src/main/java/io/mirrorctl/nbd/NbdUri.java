@@ -75,7 +75,7 @@ public record NbdUri(
       case Endpoint.Tcp(String host, int port) -> {
         text.append("://");
         text.append(host.contains(":") ? "[" + encode(host, ":") + "]" : encode(host, ""));
-        if (port != Nbd.PORT) {
+        if (port != NbdProtocolConstants.PORT) {
           text.append(':').append(port);
         }
         text.append('/').append(encode(export, "/:@"));
@@ -209,7 +209,8 @@ public record NbdUri(
       }
       int portColon = authority.indexOf(':', authority.lastIndexOf(']') + 1);
       String host = portColon < 0 ? authority : authority.substring(0, portColon);
-      int port = portColon < 0 ? Nbd.PORT : port(authority.substring(portColon + 1));
+      int port =
+          portColon < 0 ? NbdProtocolConstants.PORT : port(authority.substring(portColon + 1));
       if (host.startsWith("[") && host.endsWith("]")) {
         // The zone of a link-local address may be written as fe80::1%25eth0 or, in practice, with
         // %eth0.
@@ -225,7 +226,7 @@ public record NbdUri(
 
     private int port(String digits) {
       if (digits.isEmpty()) {
-        return Nbd.PORT;
+        return NbdProtocolConstants.PORT;
       }
       boolean number = digits.length() <= 5 && digits.chars().allMatch(c -> c >= '0' && c <= '9');
       int port = number ? Integer.parseInt(digits) : -1;
@@ -242,8 +243,9 @@ public record NbdUri(
       if (export.indexOf('\0') >= 0) {
         throw refused("the export's name contains a NUL");
       }
-      if (export.getBytes(UTF_8).length > Nbd.MAX_STRING) {
-        throw refused("the export's name is longer than " + Nbd.MAX_STRING + " bytes");
+      if (export.getBytes(UTF_8).length > NbdProtocolConstants.MAX_STRING) {
+        throw refused(
+            "the export's name is longer than " + NbdProtocolConstants.MAX_STRING + " bytes");
       }
       return export;
     }

@@ -4,13 +4,13 @@ import io.mirrorctl.core.block.ShutdownListener.Vote;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** The wire encoding of the votes in {@link Nbd#OPT_POLL_SHUTDOWN}. */
+/** The wire encoding of the votes in {@link NbdProtocolConstants#OPT_POLL_SHUTDOWN}. */
 public final class ShutdownVoteCodec {
   private static final List<Vote> BY_CODE = List.of(Vote.IN_USE, Vote.REBUILDING, Vote.PROCEED);
 
   private ShutdownVoteCodec() {}
 
-  /** Encodes a vote as the data of {@link Nbd#OPT_POLL_SHUTDOWN}. */
+  /** Encodes a vote as the data of {@link NbdProtocolConstants#OPT_POLL_SHUTDOWN}. */
   public static byte[] encode(Vote vote) {
     return ByteBuffer.allocate(Integer.BYTES).putInt(BY_CODE.indexOf(vote)).array();
   }

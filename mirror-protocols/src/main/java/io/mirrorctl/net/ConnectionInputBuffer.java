@@ -14,7 +14,7 @@ public final class ConnectionInputBuffer {
   /** The buffer size, enough for any handshake message or a few dozen small requests. */
   public static final int BUFFER_BYTES = 64 << 10;
 
-  private final Transport transport;
+  private final BlockingByteStream transport;
   private final ByteBuffer buffer;
 
   /**
@@ -22,7 +22,7 @@ public final class ConnectionInputBuffer {
    *
    * @param memory the buffer, which this object owns until the connection ends
    */
-  public ConnectionInputBuffer(Transport transport, ByteBuffer memory) {
+  public ConnectionInputBuffer(BlockingByteStream transport, ByteBuffer memory) {
     this.transport = transport;
     this.buffer = memory.clear().limit(0);
   }

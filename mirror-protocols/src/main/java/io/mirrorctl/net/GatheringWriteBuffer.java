@@ -74,7 +74,7 @@ public final class GatheringWriteBuffer implements Closeable {
    *
    * @return whether everything was sent; always true if the call may wait
    */
-  public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+  public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
     closeStaged();
     if (!mayWait) {
       return transport.writeNow(parts, count);

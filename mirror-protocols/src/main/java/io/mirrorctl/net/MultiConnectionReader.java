@@ -36,7 +36,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: thread-safe.
  */
 public final class MultiConnectionReader
-    implements ConnectionThreads.Worker<Batch>, ConnectionWatchdog.Watched, Closeable {
+    implements ConnectionThreadPool.Worker<Batch>, ConnectionWatchdog.Watched, Closeable {
   private static final System.Logger LOG = System.getLogger(MultiConnectionReader.class.getName());
 
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
@@ -97,7 +97,7 @@ public final class MultiConnectionReader
   private final Selector selector;
   private final ConnectionWatchdog watch;
   private final Ticker ticker;
-  private final ConnectionThreads<Batch> pool;
+  private final ConnectionThreadPool<Batch> pool;
   private final int threshold;
   private final IoBatchCache batches = new IoBatchCache();
 
@@ -154,8 +154,12 @@ public final class MultiConnectionReader
     this.selector = Selector.open();
     // Each blocked thread holds the request of a different connection.
     this.pool =
-        new ConnectionThreads<>(
-            this, "shared reader", env.io(), connections + 1, new Quota(connections));
+        new ConnectionThreadPool<>(
+            this,
+            "shared reader",
+            env.io(),
+            connections + 1,
+            new ResourceUsageLimiter(connections));
     watch.add(this);
   }
 
@@ -319,7 +323,7 @@ public final class MultiConnectionReader
       try {
         if (known
             != null) { // If the key is not stored yet, the next selector event will update the
-                       // interest set.
+          // interest set.
           known.interestOps(operations);
         }
       } catch (CancelledKeyException e) {

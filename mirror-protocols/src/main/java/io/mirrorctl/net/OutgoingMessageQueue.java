@@ -36,7 +36,7 @@ public final class OutgoingMessageQueue<R> {
      *
      * @return whether everything was sent; always true if the call may wait
      */
-    boolean writeTo(Transport transport, boolean mayWait) throws IOException;
+    boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException;
 
     /** Discards all replies. */
     void clear();
@@ -70,7 +70,7 @@ public final class OutgoingMessageQueue<R> {
 
   private static final int MAX_INLINE_BATCHES = 4;
 
-  private final Transport transport;
+  private final BlockingByteStream transport;
   private final Executor blockingExecutor;
   private final SendListener<R> listener;
 
@@ -93,7 +93,7 @@ public final class OutgoingMessageQueue<R> {
    * @param patient runs a writer that has to block on a separate thread
    */
   public OutgoingMessageQueue(
-      Transport transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
+      BlockingByteStream transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
     this.transport = transport;
     this.batch = batch;
     this.blockingExecutor = patient;
@@ -209,9 +209,8 @@ public final class OutgoingMessageQueue<R> {
       dead = true;
       listener.broken(e);
     } catch (RuntimeException
-        | Error
-            e) { // The cause may be exhausted memory. Report the connection as broken, or the
-                 // client would wait forever.
+        | Error e) { // The cause may be exhausted memory. Report the connection as broken, or the
+      // client would wait forever.
       dead = true;
       listener.broken(new IOException("a reply cannot be sent: " + e, e));
     } finally {

@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
  * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
- * that have to block run on {@link ConnectionThreads}.
+ * that have to block run on {@link ConnectionThreadPool}.
  *
  * <p>A dispatcher ends in one of two ways. The dispatcher is <em>cut</em> (aborted) if the peer has
  * disconnected, has violated the protocol or has timed out. A cut dispatcher closes the socket,
@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
  * @param <R> the type of a reply or other message to the peer
  */
 public final class RequestDispatcher<Q, R>
-    implements ConnectionThreads.Worker<RequestDispatcher.Work<Q>>,
+    implements ConnectionThreadPool.Worker<RequestDispatcher.Work<Q>>,
         OutgoingMessageQueue.SendListener<R>,
         ConnectionWatchdog.Watched,
         MultiConnectionReader.Guest {
@@ -147,12 +147,12 @@ public final class RequestDispatcher<Q, R>
   }
 
   private final String name;
-  private final Transport transport;
+  private final BlockingByteStream transport;
   private final Protocol<Q, R> protocol;
-  private final StallTimer leaving;
+  private final MessageTransferTimeout leaving;
   private final OutgoingMessageQueue<R> outbox;
   private final Runnable sending;
-  private final ConnectionThreads<Work<Q>> pool;
+  private final ConnectionThreadPool<Work<Q>> pool;
   private final Env env;
 
   private final IoBatchCache batches = new IoBatchCache();
@@ -203,10 +203,10 @@ public final class RequestDispatcher<Q, R>
    */
   public RequestDispatcher(
       String name,
-      Transport transport,
+      BlockingByteStream transport,
       Protocol<Q, R> protocol,
       OutgoingMessageQueue.BatchEncoder<R> packing,
-      ConnectionResources terms,
+      ServerConnectionSettings terms,
       Runnable whenOver) {
     this.name = protocol.protocolName().toLowerCase(Locale.ROOT) + " " + name;
     this.transport = transport;
@@ -215,7 +215,7 @@ public final class RequestDispatcher<Q, R>
     this.tally = new InFlightRequestCounter(terms.requests());
     this.whenOver = whenOver;
     this.env = terms.env();
-    this.leaving = new StallTimer(env.ticker(), terms.stallLimit());
+    this.leaving = new MessageTransferTimeout(env.ticker(), terms.stallLimit());
     this.outbox = new OutgoingMessageQueue<>(transport, packing, env::ioWhenPossible, this);
     this.sending = outbox::sendWithoutWaiting;
     this.registration =
@@ -225,7 +225,8 @@ public final class RequestDispatcher<Q, R>
             .map(reader -> reader.register(this, transport.line()))
             .orElse(null);
     this.pool =
-        new ConnectionThreads<>(this, this.name, env.io(), terms.requests(), terms.extraThreads());
+        new ConnectionThreadPool<>(
+            this, this.name, env.io(), terms.requests(), terms.extraThreads());
   }
 
   @Override

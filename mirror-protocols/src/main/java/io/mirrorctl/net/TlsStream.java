@@ -19,7 +19,7 @@ import tlschannel.TlsChannelBuilder;
  *
  * <p>Threading: one thread reads and one thread writes.
  */
-public final class TlsStream extends Transport {
+public final class TlsStream extends BlockingByteStream {
   /** Extra buffer space for record overhead and for responses that TLS generates automatically. */
   private static final int SPARE_BYTES = 16 << 10;
 

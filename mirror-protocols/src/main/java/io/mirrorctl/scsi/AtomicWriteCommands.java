@@ -4,7 +4,7 @@ import static io.mirrorctl.scsi.CommandAccessType.WRITE;
 import static io.mirrorctl.scsi.Opcode.Amount.exactly;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -86,12 +86,12 @@ final class AtomicWriteCommands {
         throw new CheckCondition(Sense.MISCOMPARE.withInformation(difference[0]));
       }
       return ScsiResult.GOOD;
-    } catch (ClientLease.ExpiredException e) {
+    } catch (ClientLivenessLease.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
       // The data may have been written, in which case a retry would report a false miscompare.
       if (difference[0] < 0) {
-        throw new CheckCondition(DeviceErrors.FINAL);
+        throw new CheckCondition(DeviceErrorToSenseMapper.FINAL);
       }
       throw e;
     }

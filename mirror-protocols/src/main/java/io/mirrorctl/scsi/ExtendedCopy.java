@@ -5,7 +5,7 @@ import static io.mirrorctl.scsi.CommandAccessType.NONE;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.ExtendedCopyParameters;
@@ -111,7 +111,7 @@ final class ExtendedCopy {
     } catch (CheckCondition e) {
       throw e;
     } catch (ScsiStatusException
-        | ClientLease.ExpiredException
+        | ClientLivenessLease.ExpiredException
         | OutOfMemoryError e) { // These failures would cause the command to be retried.
       if (result.hasBegun()) {
         throw new CheckCondition(NOT_RETRYABLE);
@@ -277,7 +277,7 @@ final class ExtendedCopy {
           checkAccess(record, unit, unit == to ? CommandAccessType.WRITE : CommandAccessType.READ);
         }
         piece.run();
-      } catch (ClientLease.ExpiredException e) {
+      } catch (ClientLivenessLease.ExpiredException e) {
         throw e;
       } catch (IOException e) {
         throw new CheckCondition(TARGET_FAILED);
@@ -295,7 +295,8 @@ final class ExtendedCopy {
         throw new CheckCondition(NOT_REACHABLE);
       }
       try {
-        CommandAdmission.check(record, access, unit.shape().readOnly(), who, NO_ATTENTIONS);
+        ScsiCommandAdmissionChecks.check(
+            record, access, unit.shape().readOnly(), who, NO_ATTENTIONS);
       } catch (ScsiStatusException e) {
         throw new CheckCondition(TARGET_FAILED);
       }

@@ -14,7 +14,7 @@ import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.SessionReservations;
@@ -40,11 +40,11 @@ public final class LogicalUnit {
 
   private final BlockDevice device;
   private final LogicalUnitProperties shape;
-  private final LunState state;
+  private final LunRecordAccessor state;
   private final PortGroups groups;
   private final PortGroupStateTracker shownGroups;
   private final MasterChoice masterWish;
-  private final Sanitizer sanitizer;
+  private final ScsiSanitizeWorker sanitizer;
 
   /**
    * The number of blocks as last seen while the device was available, or as reported by the master.
@@ -65,7 +65,8 @@ public final class LogicalUnit {
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
-  public LogicalUnit(BlockDevice device, LogicalUnitProperties shape, LunState state, Env env) {
+  public LogicalUnit(
+      BlockDevice device, LogicalUnitProperties shape, LunRecordAccessor state, Env env) {
     this(device, shape, state, PortGroups.ONE_HEAD, env);
   }
 
@@ -78,7 +79,11 @@ public final class LogicalUnit {
    * @param groups the port groups of the heads that serve the unit
    */
   public LogicalUnit(
-      BlockDevice device, LogicalUnitProperties shape, LunState state, PortGroups groups, Env env) {
+      BlockDevice device,
+      LogicalUnitProperties shape,
+      LunRecordAccessor state,
+      PortGroups groups,
+      Env env) {
     checkArgument(
         shape.blockSize() % device.blockSizes().minimum() == 0,
         "%s cannot have blocks of %s bytes",
@@ -92,7 +97,7 @@ public final class LogicalUnit {
     this.blocks = new AtomicLong(device.sizeBytes() / shape.blockSize());
     this.shownGroups = new PortGroupStateTracker(groups, this, state.record(), env);
     this.masterWish = new MasterChoice(env);
-    this.sanitizer = new Sanitizer(this, env);
+    this.sanitizer = new ScsiSanitizeWorker(this, env);
     this.longWrites = new SplitWriteRangeLock(env);
     this.lastAbort = state.record().version();
     state.listen(this::raiseAttention);
@@ -179,7 +184,7 @@ public final class LogicalUnit {
     return device;
   }
 
-  LunState state() {
+  LunRecordAccessor state() {
     return state;
   }
 
@@ -222,7 +227,7 @@ public final class LogicalUnit {
     return masterWish;
   }
 
-  Sanitizer sanitizer() {
+  ScsiSanitizeWorker sanitizer() {
     return sanitizer;
   }
 

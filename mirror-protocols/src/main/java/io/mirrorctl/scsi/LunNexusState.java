@@ -9,7 +9,7 @@ import io.mirrorctl.scsi.protocol.ExtendedCopyResults;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import java.io.IOException;
@@ -94,7 +94,7 @@ final class LunNexusState {
 
   /** Releases whatever the session holds on the unit; see {@link Nexus#free}. */
   void free() throws InterruptedException {
-    LunState state = unit.state();
+    LunRecordAccessor state = unit.state();
     NexusSession session = nexus.session();
     LunRecord now = state.record();
     if (nexus.isGuest() || now.without(session).equals(now)) {
@@ -121,8 +121,8 @@ final class LunNexusState {
       return CompletableFuture.completedFuture(null);
     }
     CompletableFuture<Void> free = unit.state().ended(nexus.session());
-    for (MasterForwardingPath other :
-        new MasterForwardingPath[] {unit.groups().proxy(), unit.groups().neighbour()}) {
+    for (LunMasterCommandForwarder other :
+        new LunMasterCommandForwarder[] {unit.groups().proxy(), unit.groups().neighbour()}) {
       if (other != null) {
         other.ended(nexus.session());
       }

@@ -5,7 +5,7 @@ import static java.util.Objects.requireNonNull;
 import com.google.common.collect.ImmutableSortedMap;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.state.ModeSettings;
+import io.mirrorctl.scsi.state.ModePageSettings;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Collection;
@@ -26,7 +26,7 @@ final class ModePages {
   private static final int PROTECTION_AT = 4;
   private static final int SOFTWARE_WRITE_PROTECT = 0x08;
 
-  /** The pages by page code. The control page corresponds to {@link ModeSettings#DEFAULT}. */
+  /** The pages by page code. The control page corresponds to {@link ModePageSettings#DEFAULT}. */
   private static final ImmutableSortedMap<Integer, byte[]> PAGES =
       ImmutableSortedMap.<Integer, byte[]>naturalOrder()
           .put(0x01, page(0x01, 10, 0xc0)) // Errors are repaired as they are found.
@@ -54,7 +54,7 @@ final class ModePages {
    *
    * @throws CheckCondition if there is no such page
    */
-  static List<byte[]> read(int code, int subpage, ModeSettings settings) throws CheckCondition {
+  static List<byte[]> read(int code, int subpage, ModePageSettings settings) throws CheckCondition {
     if (subpage != 0 && subpage != 0xff) {
       throw new CheckCondition(Sense.inCdb(3));
     }
@@ -65,7 +65,7 @@ final class ModePages {
     return codes.stream().map(one -> page(one, settings)).toList();
   }
 
-  private static byte[] page(int code, ModeSettings settings) {
+  private static byte[] page(int code, ModePageSettings settings) {
     byte[] page = requireNonNull(PAGES.get(code)).clone();
     if (code == CONTROL) {
       page[SENSE_AT] |= (byte) (settings.descriptorSense() ? DESCRIPTOR_SENSE : 0);
@@ -78,8 +78,8 @@ final class ModePages {
    * Returns the changeable masks of the pages, with ones in the bits that initiators can change.
    */
   static List<byte[]> changeable(int code, int subpage) throws CheckCondition {
-    List<byte[]> unset = read(code, subpage, new ModeSettings(false, false));
-    List<byte[]> set = read(code, subpage, new ModeSettings(true, true));
+    List<byte[]> unset = read(code, subpage, new ModePageSettings(false, false));
+    List<byte[]> set = read(code, subpage, new ModePageSettings(true, true));
     for (int i = 0; i < unset.size(); i++) {
       for (int at = 2; at < unset.get(i).length; at++) {
         set.get(i)[at] ^= unset.get(i)[at];
@@ -96,8 +96,8 @@ final class ModePages {
    * @throws CheckCondition if the pages are truncated, or would change a value that is not
    *     changeable
    */
-  static ModeSettings write(ByteBuffer list, ModeSettings now) throws CheckCondition {
-    ModeSettings settings = now;
+  static ModePageSettings write(ByteBuffer list, ModePageSettings now) throws CheckCondition {
+    ModePageSettings settings = now;
     while (list.hasRemaining()) {
       int start = list.position();
       int code = Byte.toUnsignedInt(list.get(start)) & ~SAVEABLE;
@@ -116,7 +116,7 @@ final class ModePages {
       wanted[0] = known[0];
       if (code == CONTROL) {
         settings =
-            new ModeSettings(
+            new ModePageSettings(
                 (wanted[SENSE_AT] & DESCRIPTOR_SENSE) != 0,
                 (wanted[PROTECTION_AT] & SOFTWARE_WRITE_PROTECT) != 0);
       }

@@ -24,7 +24,7 @@ final class OversizedCommandSplitter implements ScsiCommand {
 
   private final ScsiTask whole;
   private final SplitWriteRangeLock.Range place;
-  private final TaskRunner piece;
+  private final ScsiTaskDispatcher piece;
 
   /** The number of blocks that remain, including those of this piece. */
   private final long left;
@@ -47,7 +47,7 @@ final class OversizedCommandSplitter implements ScsiCommand {
     this.left = left;
     long from = whole.first() + whole.blocks() - left;
     this.piece =
-        new TaskRunner(whole.piece(from, Math.min(left, PIECE_BYTES / blockSize()), place));
+        new ScsiTaskDispatcher(whole.piece(from, Math.min(left, PIECE_BYTES / blockSize()), place));
   }
 
   private int blockSize() {
@@ -100,7 +100,7 @@ final class OversizedCommandSplitter implements ScsiCommand {
     ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
     // Check the whole range first. Otherwise one part would be executed and the rest refused.
     if (probe != null) {
-      ScsiResult range = new TaskRunner(probe).execute(null, caller);
+      ScsiResult range = new ScsiTaskDispatcher(probe).execute(null, caller);
       if (range == null || range.status() != ScsiStatus.GOOD) {
         return range;
       }

@@ -57,7 +57,7 @@ public interface PortGroups {
    * Returns the path over which commands that need the medium are forwarded to the master. Returns
    * null if each head accesses the medium itself. Always returns the same object.
    */
-  default @Nullable MasterForwardingPath proxy() {
+  default @Nullable LunMasterCommandForwarder proxy() {
     return null;
   }
 
@@ -66,7 +66,7 @@ public interface PortGroups {
    * none. This head can forward a command there instead of waiting for a range that the other head
    * owns; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the same object.
    */
-  default @Nullable MasterForwardingPath neighbour() {
+  default @Nullable LunMasterCommandForwarder neighbour() {
     return null;
   }
 

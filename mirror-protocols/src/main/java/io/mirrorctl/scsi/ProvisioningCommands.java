@@ -53,7 +53,7 @@ final class ProvisioningCommands {
 
     UnmapList list = UnmapList.read(task.parameters(), unit.blocks());
     int size = unit.blockSize();
-    MediumIo.inPieces(
+    ScsiCommandBlockIo.inPieces(
         task,
         list.blocks() * size,
         PIECE_BYTES,

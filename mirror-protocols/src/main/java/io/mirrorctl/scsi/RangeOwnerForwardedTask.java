@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  * that time, any work that the other head had started has either ended or is ordered before the
  * command by the range locks.
  */
-final class RangeOwnerForwardedTask extends ForwardedTask {
+final class RangeOwnerForwardedTask extends ForwardedScsiCommand {
   private final ScsiTask task;
   private final SharedRanges ranges;
 
@@ -47,7 +47,7 @@ final class RangeOwnerForwardedTask extends ForwardedTask {
    */
   @Override
   public void ended(@Nullable ScsiResult result) {
-    boolean needsFlush = result != null && modifies() && !Blocks.isDurable(task);
+    boolean needsFlush = result != null && modifies() && !ReadWriteCommands.isDurable(task);
     super.ended(needsFlush && !ranges.adoptWrite() ? null : result);
   }
 

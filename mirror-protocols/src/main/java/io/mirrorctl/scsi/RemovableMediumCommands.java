@@ -88,7 +88,7 @@ final class RemovableMediumCommands {
 
   private static void checkNoReservationConflict(LunRecord record, ScsiTask task)
       throws ScsiStatusException {
-    if (CommandAdmission.conflicts(
+    if (ScsiCommandAdmissionChecks.conflicts(
         record, CommandAccessType.WRITE_SETTINGS, task.nexus().session())) {
       throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
     }

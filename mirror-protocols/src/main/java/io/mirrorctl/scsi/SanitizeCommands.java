@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The SANITIZE commands, which start a wipe of a unit. The unit's {@link Sanitizer} performs the
- * wipe.
+ * The SANITIZE commands, which start a wipe of a unit. The unit's {@link ScsiSanitizeWorker}
+ * performs the wipe.
  */
 final class SanitizeCommands {
   static final List<Opcode> COMMANDS =

@@ -94,10 +94,10 @@ public final class ScsiTarget {
    *
    * @param session the session of an initiator on the other head
    * @param isKnown whether the session has sent commands to this head before, through a {@link
-   *     RemoteSession} that no longer exists
+   *     ForwardedInitiatorSession} that no longer exists
    */
-  public RemoteSession acceptGuest(NexusSession session, boolean isKnown) {
-    return new RemoteSession(
+  public ForwardedInitiatorSession acceptGuest(NexusSession session, boolean isKnown) {
+    return new ForwardedInitiatorSession(
         new TargetNexus(
             this, session, isKnown ? TargetNexus.Kind.KNOWN_GUEST : TargetNexus.Kind.GUEST));
   }

@@ -15,19 +15,19 @@ import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.LunRecordSizeLimit;
-import io.mirrorctl.scsi.state.LunState;
 import java.nio.ByteBuffer;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
  * A command of one nexus, as seen by its handler: the request, its data, and the check whether the
- * LUN record allows the command. {@link TaskRunner} executes the task.
+ * LUN record allows the command. {@link ScsiTaskDispatcher} executes the task.
  *
  * <p>A running task is counted first in its {@link TaskSet}, so that aborts can wait for it, and
- * then in the {@link LunState}, so that changes of the LUN record can wait for it. The task is
- * removed from both counts before its result is reported.
+ * then in the {@link LunRecordAccessor}, so that changes of the LUN record can wait for it. The
+ * task is removed from both counts before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -163,7 +163,7 @@ final class ScsiTask extends ScsiRequest {
 
   /**
    * Sets the version of the LUN record that the forwarding head had; see {@link
-   * RemoteSession#take}. Must be called before the task starts.
+   * ForwardedInitiatorSession#take}. Must be called before the task starts.
    */
   void sentAt(long versionThere) {
     sentAt = versionThere;
@@ -274,12 +274,12 @@ final class ScsiTask extends ScsiRequest {
       groups.reportChanges(record, Optional.empty());
     }
     groups.check(record, opcode(), port(), attentions);
-    CommandAdmission.check(
+    ScsiCommandAdmissionChecks.check(
         record, opcode().access(), unit().shape().readOnly(), nexus().session(), attentions);
     if (opcode().access().needsMedium() && !goesToMaster(record)) {
       checkRange(); // Check again, because the device may have been unavailable earlier.
       if (unitBlocks() == 0) {
-        throw DeviceErrors.unavailable(this);
+        throw DeviceErrorToSenseMapper.unavailable(this);
       }
     }
   }
@@ -325,7 +325,8 @@ final class ScsiTask extends ScsiRequest {
    * Changes the LUN record, provided that the record at that time still allows the command and the
    * initiator still expects it. This must be the command's last operation on the unit.
    */
-  LunRecord change(LunRecord.Cause cause, LunState.Transition to) throws ScsiStatusException {
+  LunRecord change(LunRecord.Cause cause, LunRecordAccessor.Transition to)
+      throws ScsiStatusException {
     leave();
     try {
       return unit()
@@ -346,7 +347,7 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** See {@link MasterForwardingPath.ForwardedCommand#version}. */
+  /** See {@link LunMasterCommandForwarder.ForwardedCommand#version}. */
   long version() {
     return version;
   }
@@ -473,7 +474,7 @@ final class ScsiTask extends ScsiRequest {
   void ended(Transfer.Outcome outcome) {
     if (outcome instanceof Transfer.Failed(DeviceException cause)
         && cause.failure() != IoFailure.MEDIUM) {
-      ended(refused(DeviceErrors.refusal(cause, this)));
+      ended(refused(DeviceErrorToSenseMapper.refusal(cause, this)));
     } else { // Retry the command on a thread, which reports the failure in more detail.
       caller().ended(pausedOrAborted());
     }

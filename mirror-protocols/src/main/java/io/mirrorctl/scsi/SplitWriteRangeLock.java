@@ -18,7 +18,8 @@ import java.util.function.BooleanSupplier;
  *
  * <p>A long write can take a long time, because the initiator may still have to send the next
  * piece. A command that waits for a long write therefore must not block other commands. While
- * waiting, the command holds neither the {@code LunState} lock nor a range lock of the array.
+ * waiting, the command holds neither the {@code LunRecordAccessor} lock nor a range lock of the
+ * array.
  *
  * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost
  * nothing.

@@ -32,11 +32,11 @@ final class TargetNexus implements Nexus {
   /** Identifies the head that owns the session. */
   enum Kind {
     OWN,
-    /** A session of another head; see {@link RemoteSession}. */
+    /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session of another head that has written through an earlier {@link RemoteSession}, which no
-     * longer exists.
+     * A session of another head that has written through an earlier {@link
+     * ForwardedInitiatorSession}, which no longer exists.
      */
     KNOWN_GUEST
   }
@@ -76,7 +76,7 @@ final class TargetNexus implements Nexus {
   @Override
   public ScsiCommand take(long lun, byte[] cdb) {
     var task = new ScsiTask(this, unit(lun), new Cdb(cdb));
-    return task.isLong() ? new OversizedCommandSplitter(task) : new TaskRunner(task);
+    return task.isLong() ? new OversizedCommandSplitter(task) : new ScsiTaskDispatcher(task);
   }
 
   private @Nullable LunNexusState unit(long lun) {
@@ -84,11 +84,11 @@ final class TargetNexus implements Nexus {
     return unit == null ? null : used(unit);
   }
 
-  /** See {@link RemoteSession#take}. */
+  /** See {@link ForwardedInitiatorSession#take}. */
   ScsiCommand take(UUID identity, byte[] cdb, long version) {
     var task = new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
     task.sentAt(version);
-    return new TaskRunner(task);
+    return new ScsiTaskDispatcher(task);
   }
 
   Optional<LogicalUnit> unit(UUID identity) {

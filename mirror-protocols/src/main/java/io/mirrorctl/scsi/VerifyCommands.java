@@ -49,14 +49,14 @@ final class VerifyCommands {
   }
 
   private static ScsiResult verify(ScsiTask task) throws ScsiStatusException, IOException {
-    MediumIo.checkWholeBlocks(task);
+    ScsiCommandBlockIo.checkWholeBlocks(task);
     readAndCompare(task, compares(task) ? task.data().limit() : task.bytes());
     return ScsiResult.GOOD;
   }
 
   private static ScsiResult writeAndVerify(ScsiTask task) throws ScsiStatusException, IOException {
-    MediumIo.checkWholeBlocks(task);
-    new MediumIo(task).write(task.data(), WriteOption.ONLY_DURABLE);
+    ScsiCommandBlockIo.checkWholeBlocks(task);
+    new ScsiCommandBlockIo(task).write(task.data(), WriteOption.ONLY_DURABLE);
     readAndCompare(task, task.data().limit());
     return ScsiResult.GOOD;
   }
@@ -68,7 +68,7 @@ final class VerifyCommands {
   private static void readAndCompare(ScsiTask task, long bytes)
       throws ScsiStatusException, IOException {
     ByteBuffer data = compares(task) ? task.data().duplicate() : null;
-    new MediumIo(task)
+    new ScsiCommandBlockIo(task)
         .scan(
             bytes,
             (at, part) -> {

@@ -73,7 +73,7 @@ final class WriteSame {
     if (!given || isZeroes(block)) {
       Set<WriteOption> options =
           task.cdb().has(1, UNMAP) ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED);
-      MediumIo.inPieces(
+      ScsiCommandBlockIo.inPieces(
           task,
           bytes(task),
           ZEROED_PIECE_BYTES,
@@ -97,7 +97,7 @@ final class WriteSame {
       while (filled.hasRemaining()) {
         filled.put(block.rewind());
       }
-      MediumIo.inPieces(
+      ScsiCommandBlockIo.inPieces(
           task,
           all,
           piece,

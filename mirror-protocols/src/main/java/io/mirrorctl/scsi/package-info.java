@@ -5,8 +5,8 @@
  * <ul>
  *   <li>A transport enters through {@link ScsiTarget}, which holds each {@link LogicalUnit} and
  *       opens a {@link Nexus} for each session.
- *   <li>A command becomes a {@code ScsiTask}. {@code CommandAdmission} decides whether it may run,
- *       and {@code TaskRunner} runs it or forwards it to the master node.
+ *   <li>A command becomes a {@code ScsiTask}. {@code ScsiCommandAdmissionChecks} decides whether it
+ *       may run, and {@code ScsiTaskDispatcher} runs it or forwards it to the master node.
  *   <li>{@code OpcodeTable} is the command table. It lists the classes that implement the commands.
  * </ul>
  *

@@ -8,8 +8,8 @@ import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.LunRecord.Change;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.ModeSettings;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.ModePageSettings;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.UUID;
@@ -22,7 +22,7 @@ import org.junit.jupiter.api.io.TempDir;
 class HeadsOverZooKeeperTest {
   private static final UUID ARRAY = new UUID(3, 4);
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
-  private static final ModeSettings DESCRIPTORS = new ModeSettings(true, false);
+  private static final ModePageSettings DESCRIPTORS = new ModePageSettings(true, false);
 
   @Tag("slow")
   @Test
@@ -31,8 +31,8 @@ class HeadsOverZooKeeperTest {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var a = new RealHead(server, 1);
         var b = new RealHead(server, 2)) {
-      LunState atA = a.open(ARRAY);
-      LunState atB = b.open(ARRAY);
+      LunRecordAccessor atA = a.open(ARRAY);
+      LunRecordAccessor atB = b.open(ARRAY);
       LunRecord old = atB.record();
       var inExclusive = new CountDownLatch(2); // The first check is only incidental.
       var over = new CountDownLatch(1);

@@ -2,7 +2,7 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.util.Map;
 import java.util.UUID;
@@ -10,20 +10,20 @@ import java.util.UUID;
 /** A head with real clocks, threads and ZooKeeper servers. */
 public final class RealHead implements AutoCloseable {
   private final RealMember member;
-  private final ClusterLunGateManager gates;
+  private final ClusterLunAdmissionManager gates;
 
   public RealHead(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/heads", number);
-    gates = ClusterLunGateManager.join(member.node(), member.membership(), Map.of());
+    gates = ClusterLunAdmissionManager.join(member.node(), member.membership(), Map.of());
   }
 
   /**
    * Starts serving an array as a LUN together with the other heads, and creates the LUN if it does
    * not exist.
    */
-  public LunState open(UUID array) throws IOException {
+  public LunRecordAccessor open(UUID array) throws IOException {
     var _ = new ClusterLunStore(gates, array).restore(LunRecord.first(1));
-    return ClusterLunGate.open(gates, array, 1);
+    return ClusterLunAdmissionGate.open(gates, array, 1);
   }
 
   /** Returns the incarnation number; see {@link io.mirrorctl.scsi.state.NexusSession#head}. */

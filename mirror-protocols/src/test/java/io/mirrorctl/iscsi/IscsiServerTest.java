@@ -17,11 +17,11 @@ import io.mirrorctl.iscsi.RawInitiator.Sent;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.ScsiTarget;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.LunRecordReplica;
-import io.mirrorctl.scsi.state.LunState;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.NoOpLunStore;
-import io.mirrorctl.scsi.state.SingleHeadLunGate;
+import io.mirrorctl.scsi.state.SingleHeadLunAdmissionGate;
 import java.io.IOException;
 import java.net.NetworkInterface;
 import java.nio.ByteBuffer;
@@ -351,7 +351,7 @@ class IscsiServerTest {
    * Returns a state that behaves as with two heads: a change takes time, and the end of a session
    * does not wait for it.
    */
-  private static LunState slowToEnd(Env env) throws IOException {
+  private static LunRecordAccessor slowToEnd(Env env) throws IOException {
     return endingAs(env, free -> later(free));
   }
 
@@ -364,12 +364,12 @@ class IscsiServerTest {
    * Returns a state that ends sessions with the test's function, which receives the action that
    * releases their holds.
    */
-  private static LunState endingAs(Env env, Function<Runnable, CompletableFuture<Void>> end)
-      throws IOException {
+  private static LunRecordAccessor endingAs(
+      Env env, Function<Runnable, CompletableFuture<Void>> end) throws IOException {
     var copy = new LunRecordReplica(new NoOpLunStore(), 1, env);
-    var gate = new SingleHeadLunGate(copy);
+    var gate = new SingleHeadLunAdmissionGate(copy);
     gate.begin(_ -> {});
-    return new LunState(copy, gate) {
+    return new LunRecordAccessor(copy, gate) {
       @Override
       public CompletableFuture<Void> ended(NexusSession session) {
         return end.apply(() -> super.ended(session).join());

@@ -20,11 +20,11 @@ final class LoginDialog {
   private final Login login;
   private LoginAnswer last = LoginAnswer.refused(LoginStatus.SUCCESS, "");
 
-  LoginDialog(TargetDirectory targets) {
+  LoginDialog(IscsiTargetLookup targets) {
     this(targets, 1);
   }
 
-  LoginDialog(TargetDirectory targets, long seed) {
+  LoginDialog(IscsiTargetLookup targets, long seed) {
     login = new Login(targets, Env.seeded(seed));
   }
 

@@ -9,10 +9,10 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.iscsi.Authentication.ChapAlgorithm;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
-import io.mirrorctl.iscsi.TargetDirectory.Chap;
-import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.iscsi.TextRequestHandler.TextAnswer;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -32,7 +32,7 @@ class LoginFuzzTest {
   private static final String SECRET = "secret-of-host";
 
   /** One target requires authentication, and the other does not. */
-  private static final TargetDirectory TARGETS =
+  private static final IscsiTargetLookup TARGETS =
       new TestTargets()
           .to(
               HOST,

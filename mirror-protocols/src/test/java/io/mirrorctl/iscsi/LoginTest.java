@@ -5,11 +5,11 @@ import static io.mirrorctl.iscsi.TestTargets.HOST;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
 import io.mirrorctl.iscsi.Login.LoginStatus;
-import io.mirrorctl.iscsi.TargetDirectory.Chap;
-import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.Arrays;

@@ -9,17 +9,17 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.TestHead;
 import io.mirrorctl.iscsi.RawInitiator.Received;
 import io.mirrorctl.iscsi.StaleWritesTest.Queued;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.MasterForwardingPath;
+import io.mirrorctl.scsi.LunMasterCommandForwarder;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
 import io.mirrorctl.scsi.protocol.AccessState;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Path;
@@ -48,7 +48,7 @@ class ProxiedStaleWritesTest {
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
   private final Queued queued = new Queued(disk);
-  private final LunState state = TestPortal.newState(StallTolerantClock.env());
+  private final LunRecordAccessor state = TestPortal.newState(StallTolerantClock.env());
   private TestHead master;
   private TestHead slave;
   private TestPortal portal;
@@ -65,8 +65,8 @@ class ProxiedStaleWritesTest {
     certificates.sign("n2", "ec", "DNS:n2");
     var atMaster = new ScsiTarget(TestPortal.TARGET, 1);
     var atSlave = new ScsiTarget(TestPortal.TARGET, 2);
-    var toSlave = new CommandProxy(_ -> Optional.of(atMaster), StallTolerantClock.env());
-    var toMaster = new CommandProxy(_ -> Optional.of(atSlave), StallTolerantClock.env());
+    var toSlave = new ScsiCommandForwarder(_ -> Optional.of(atMaster), StallTolerantClock.env());
+    var toMaster = new ScsiCommandForwarder(_ -> Optional.of(atSlave), StallTolerantClock.env());
     atMaster.map(0, unit(queued, 1, toSlave));
     atSlave.map(0, unit(new SimDisk("nothing", 1 << 20), 2, toMaster));
     master = new TestHead(1, certificates, toSlave);
@@ -77,11 +77,11 @@ class ProxiedStaleWritesTest {
     portal = TestPortal.of(atSlave, clock.env());
   }
 
-  private LogicalUnit unit(BlockDevice device, int own, MasterForwardingPath proxy) {
+  private LogicalUnit unit(BlockDevice device, int own, LunMasterCommandForwarder proxy) {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public MasterForwardingPath proxy() {
+          public LunMasterCommandForwarder proxy() {
             return proxy;
           }
         };

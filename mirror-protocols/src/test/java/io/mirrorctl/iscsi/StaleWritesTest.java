@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -66,7 +66,7 @@ class StaleWritesTest {
           throw new IOException(e);
         }
       }
-      ClientLease.check();
+      ClientLivenessLease.check();
       super.write(offset, from, options);
     }
   }
@@ -205,7 +205,7 @@ class StaleWritesTest {
       host.send(later);
       assertThat(host.receive().tag()).as("no ping before this answer").isEqualTo(later.tag());
 
-      clock.forward(ConnectionLease.LENGTH);
+      clock.forward(InitiatorLivenessLease.LENGTH);
 
       assertThat(host.answer().tag()).as("after a ping").isEqualTo(unproven.tag());
       assertThat(disk.peek(SECTOR, SECTOR)).containsOnly(2);
@@ -256,9 +256,9 @@ class StaleWritesTest {
   private static void awaitLease() throws IOException {
     for (int looks = 1000; ; looks--) {
       try {
-        ClientLease.check();
+        ClientLivenessLease.check();
         return;
-      } catch (ClientLease.ExpiredException e) {
+      } catch (ClientLivenessLease.ExpiredException e) {
         if (looks == 0) {
           throw e;
         }

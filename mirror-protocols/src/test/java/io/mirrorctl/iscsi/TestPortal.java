@@ -9,7 +9,7 @@ import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.Closeable;
 import java.io.IOException;
@@ -66,15 +66,15 @@ final class TestPortal implements Closeable {
   }
 
   /** Returns the state of a new logical unit, which is not persisted. */
-  static LunState newState(Env env) {
+  static LunRecordAccessor newState(Env env) {
     try {
-      return LunState.open(new NoOpLunStore(), 1, env);
+      return LunRecordAccessor.open(new NoOpLunStore(), 1, env);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
   }
 
-  private final class OneTarget implements TargetDirectory {
+  private final class OneTarget implements IscsiTargetLookup {
     private final ScsiTarget target;
 
     OneTarget(ScsiTarget target) {

@@ -11,7 +11,7 @@ import java.util.Optional;
  * Stub targets that are offered according to the initiator's name. No initiator gets further than
  * the login.
  */
-final class TestTargets implements TargetDirectory {
+final class TestTargets implements IscsiTargetLookup {
   static final String HOST = "iqn.1993-08.org.debian:01:host";
   static final String DISKS = "iqn.2026-01.com.example:disks";
 

@@ -8,8 +8,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.iscsi.TargetDirectory.Offer;
-import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.iscsi.IscsiTargetLookup.Offer;
+import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.iscsi.TextKeyValueCodec.TextInput;
 import io.mirrorctl.iscsi.TextRequestHandler.TextAnswer;
 import io.mirrorctl.scsi.protocol.InitiatorPort;

@@ -104,7 +104,7 @@ public final class FencedServer implements Closeable {
   public RawClient identified(NodeIdentity who) throws IOException {
     RawClient client = greeted();
     List<OptionReply> replies = identify(client, who);
-    if (replies.getLast().type() != Nbd.REP_ACK) {
+    if (replies.getLast().type() != NbdProtocolConstants.REP_ACK) {
       client.close();
       throw new IOException(replies.getLast().text());
     }
@@ -115,7 +115,7 @@ public final class FencedServer implements Closeable {
   public RawClient using(NodeIdentity who) throws IOException {
     RawClient client = identified(who);
     OptionReply last = client.go("disk").getLast();
-    if (last.type() != Nbd.REP_ACK) {
+    if (last.type() != NbdProtocolConstants.REP_ACK) {
       client.close();
       throw new IOException(last.text());
     }
@@ -123,12 +123,12 @@ public final class FencedServer implements Closeable {
   }
 
   public static List<OptionReply> identify(RawClient client, NodeIdentity who) throws IOException {
-    return client.option(Nbd.OPT_IDENTIFY, bytes(who));
+    return client.option(NbdProtocolConstants.OPT_IDENTIFY, bytes(who));
   }
 
   /** Sends a fence request and returns its only reply. */
   public static OptionReply fence(RawClient asker, NodeIdentity victim) throws IOException {
-    return asker.option(Nbd.OPT_FENCE, bytes(victim)).getFirst();
+    return asker.option(NbdProtocolConstants.OPT_FENCE, bytes(victim)).getFirst();
   }
 
   public static byte[] bytes(NodeIdentity who) {

@@ -29,7 +29,8 @@ import tlschannel.TlsChannel;
  * replies.
  */
 public final class RawClient implements Closeable {
-  public static final int BOTH_FLAGS = Nbd.FLAG_C_FIXED_NEWSTYLE | Nbd.FLAG_C_NO_ZEROES;
+  public static final int BOTH_FLAGS =
+      NbdProtocolConstants.FLAG_C_FIXED_NEWSTYLE | NbdProtocolConstants.FLAG_C_NO_ZEROES;
 
   private final SocketChannel socket;
   private ByteChannel stream;
@@ -63,10 +64,14 @@ public final class RawClient implements Closeable {
       throws IOException {
     RawClient client = greeted(address);
     if (structured) {
-      assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
-      client.meta(Nbd.OPT_SET_META_CONTEXT, export, Nbd.CONTEXT_BASE_ALLOCATION);
+      assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
+      client.meta(
+          NbdProtocolConstants.OPT_SET_META_CONTEXT,
+          export,
+          NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
     }
-    assertThat(client.go(export).getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.go(export).getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -96,7 +101,7 @@ public final class RawClient implements Closeable {
     return inTime(() -> {
       RawClient client = greeted(address);
       OptionReply refusal = client.go(export).getLast();
-      assertThat(refusal.type()).isEqualTo(Nbd.REP_ERR_POLICY);
+      assertThat(refusal.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       assertThat(refusal.text()).contains(export, why);
       return client;
     });
@@ -179,8 +184,8 @@ public final class RawClient implements Closeable {
 
   public void greeting() throws IOException {
     ByteBuffer greeting = receive(18);
-    assertThat(greeting.getLong()).isEqualTo(Nbd.INIT_MAGIC);
-    assertThat(greeting.getLong()).isEqualTo(Nbd.OPTION_MAGIC);
+    assertThat(greeting.getLong()).isEqualTo(NbdProtocolConstants.INIT_MAGIC);
+    assertThat(greeting.getLong()).isEqualTo(NbdProtocolConstants.OPTION_MAGIC);
     assertThat(greeting.getShort()).isEqualTo((short) 3);
   }
 
@@ -203,8 +208,8 @@ public final class RawClient implements Closeable {
   }
 
   public OptionReply optionReply() throws IOException {
-    ByteBuffer header = receive(Nbd.OPTION_REPLY_HEADER_BYTES);
-    assertThat(header.getLong()).isEqualTo(Nbd.OPTION_REPLY_MAGIC);
+    ByteBuffer header = receive(NbdProtocolConstants.OPTION_REPLY_HEADER_BYTES);
+    assertThat(header.getLong()).isEqualTo(NbdProtocolConstants.OPTION_REPLY_MAGIC);
     int option = header.getInt();
     int type = header.getInt();
     return new OptionReply(option, type, ByteSource.wrap(receiveBytes(header.getInt())));
@@ -217,13 +222,13 @@ public final class RawClient implements Closeable {
       OptionReply reply = optionReply();
       assertThat(reply.option()).isEqualTo(option);
       replies.add(reply);
-    } while (replies.getLast().type() > Nbd.REP_ACK);
+    } while (replies.getLast().type() > NbdProtocolConstants.REP_ACK);
     return replies;
   }
 
   public void sendOption(int option, byte[] data) throws IOException {
     send(out -> {
-      out.writeLong(Nbd.OPTION_MAGIC);
+      out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
       out.writeInt(option);
       out.writeInt(data.length);
       out.write(data);
@@ -252,7 +257,8 @@ public final class RawClient implements Closeable {
 
   /** Sends the GO option with a request for the block sizes. */
   public List<OptionReply> go(String export) throws IOException {
-    return option(Nbd.OPT_GO, goData(export, Nbd.INFO_BLOCK_SIZE));
+    return option(
+        NbdProtocolConstants.OPT_GO, goData(export, NbdProtocolConstants.INFO_BLOCK_SIZE));
   }
 
   /** Returns the IDs and names of the contexts in the replies, such as "1 base:allocation". */
@@ -265,7 +271,7 @@ public final class RawClient implements Closeable {
               out.writeInt(queries.length);
               Arrays.stream(queries).forEach(query -> string(out, query));
             }));
-    assertThat(replies.getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(replies.getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return replies.stream()
         .limit(replies.size() - 1)
         .map(reply -> reply.buffer().getInt() + " " + reply.text().substring(4))
@@ -282,7 +288,7 @@ public final class RawClient implements Closeable {
 
   public static byte[] request(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
-      out.writeInt(Nbd.REQUEST_MAGIC);
+      out.writeInt(NbdProtocolConstants.REQUEST_MAGIC);
       out.writeShort(flags);
       out.writeShort(type);
       out.writeLong(cookie);
@@ -294,7 +300,7 @@ public final class RawClient implements Closeable {
   /** Encodes a request for a session that has negotiated extended headers. */
   public static byte[] extendedRequest(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
-      out.writeInt(Nbd.EXTENDED_REQUEST_MAGIC);
+      out.writeInt(NbdProtocolConstants.EXTENDED_REQUEST_MAGIC);
       out.writeShort(flags);
       out.writeShort(type);
       out.writeLong(cookie);
@@ -309,14 +315,14 @@ public final class RawClient implements Closeable {
   }
 
   public void sendWrite(int flags, long cookie, long offset, byte[] data) throws IOException {
-    sendRequest(flags, Nbd.CMD_WRITE, cookie, offset, data.length);
+    sendRequest(flags, NbdProtocolConstants.CMD_WRITE, cookie, offset, data.length);
     send(data);
   }
 
   /** Reads a simple reply without data, and returns its error. */
   public int simpleReply(long cookie) throws IOException {
-    ByteBuffer reply = receive(Nbd.SIMPLE_REPLY_BYTES);
-    assertThat(reply.getInt()).isEqualTo(Nbd.SIMPLE_REPLY_MAGIC);
+    ByteBuffer reply = receive(NbdProtocolConstants.SIMPLE_REPLY_BYTES);
+    assertThat(reply.getInt()).isEqualTo(NbdProtocolConstants.SIMPLE_REPLY_MAGIC);
     int error = reply.getInt();
     assertThat(reply.getLong()).isEqualTo(cookie);
     return error;
@@ -325,11 +331,11 @@ public final class RawClient implements Closeable {
   /** A chunk of a structured reply, or a simple reply represented as the only chunk. */
   public record Chunk(boolean simple, int flags, int type, long cookie, ByteSource data) {
     public boolean isLast() {
-      return simple || (flags & Nbd.REPLY_FLAG_DONE) != 0;
+      return simple || (flags & NbdProtocolConstants.REPLY_FLAG_DONE) != 0;
     }
 
     public int error() {
-      return simple || type == Nbd.REPLY_TYPE_ERROR ? buffer().getInt() : 0;
+      return simple || type == NbdProtocolConstants.REPLY_TYPE_ERROR ? buffer().getInt() : 0;
     }
 
     public String errorText() {
@@ -345,11 +351,11 @@ public final class RawClient implements Closeable {
 
   public Chunk chunk() throws IOException {
     int magic = receive(4).getInt();
-    if (magic == Nbd.SIMPLE_REPLY_MAGIC) {
+    if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
       ByteSource error = ByteSource.wrap(receiveBytes(4));
       return new Chunk(true, 0, 0, receive(8).getLong(), error);
     }
-    assertThat(magic).isEqualTo(Nbd.STRUCTURED_REPLY_MAGIC);
+    assertThat(magic).isEqualTo(NbdProtocolConstants.STRUCTURED_REPLY_MAGIC);
     ByteBuffer header = receive(16);
     int flags = Short.toUnsignedInt(header.getShort());
     int type = Short.toUnsignedInt(header.getShort());
@@ -359,8 +365,8 @@ public final class RawClient implements Closeable {
 
   /** Reads a chunk with an extended header, which must repeat the request's offset. */
   public Chunk extendedChunk(long offset) throws IOException {
-    ByteBuffer header = receive(Nbd.EXTENDED_REPLY_BYTES);
-    assertThat(header.getInt()).isEqualTo(Nbd.EXTENDED_REPLY_MAGIC);
+    ByteBuffer header = receive(NbdProtocolConstants.EXTENDED_REPLY_BYTES);
+    assertThat(header.getInt()).isEqualTo(NbdProtocolConstants.EXTENDED_REPLY_MAGIC);
     int flags = Short.toUnsignedInt(header.getShort());
     int type = Short.toUnsignedInt(header.getShort());
     long cookie = header.getLong();
@@ -382,7 +388,7 @@ public final class RawClient implements Closeable {
    * flight.
    */
   public byte[] structuredRead(long offset, int length) throws IOException {
-    sendRequest(0, Nbd.CMD_READ, 77, offset, length);
+    sendRequest(0, NbdProtocolConstants.CMD_READ, 77, offset, length);
     byte[] data = new byte[length];
     Arrays.fill(data, (byte) 0xee);
     int covered = 0;
@@ -390,17 +396,17 @@ public final class RawClient implements Closeable {
     do {
       chunk = chunk();
       ByteBuffer content = chunk.buffer();
-      if (chunk.type() == Nbd.REPLY_TYPE_OFFSET_DATA) {
+      if (chunk.type() == NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA) {
         int at = (int) (content.getLong() - offset);
         covered += content.remaining();
         content.get(data, at, content.remaining());
-      } else if (chunk.type() == Nbd.REPLY_TYPE_OFFSET_HOLE) {
+      } else if (chunk.type() == NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE) {
         int at = (int) (content.getLong() - offset);
         int hole = content.getInt();
         covered += hole;
         Arrays.fill(data, at, at + hole, (byte) 0);
       } else {
-        assertThat(chunk.type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
+        assertThat(chunk.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_NONE);
       }
     } while (!chunk.isLast());
     assertThat(covered).isEqualTo(length);
@@ -408,7 +414,7 @@ public final class RawClient implements Closeable {
   }
 
   public byte[] simpleRead(long offset, int length) throws IOException {
-    sendRequest(0, Nbd.CMD_READ, 78, offset, length);
+    sendRequest(0, NbdProtocolConstants.CMD_READ, 78, offset, length);
     assertThat(simpleReply(78)).isZero();
     return receiveBytes(length);
   }

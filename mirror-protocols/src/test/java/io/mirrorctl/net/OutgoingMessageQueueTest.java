@@ -48,7 +48,7 @@ class OutgoingMessageQueueTest {
     batch = new Packed();
     outbox =
         new OutgoingMessageQueue<>(
-            Transport.plain(line),
+            BlockingByteStream.plain(line),
             batch,
             handedOver::add,
             new OutgoingMessageQueue.SendListener<>() {
@@ -98,7 +98,7 @@ class OutgoingMessageQueueTest {
     }
 
     @Override
-    public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+    public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
       return out.writeTo(transport, mayWait);
     }
 

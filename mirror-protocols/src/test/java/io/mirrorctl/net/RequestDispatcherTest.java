@@ -42,11 +42,15 @@ class RequestDispatcherTest {
     exchange =
         new RequestDispatcher<>(
             "test",
-            Transport.plain(line),
+            BlockingByteStream.plain(line),
             requests,
             new Unsent(),
-            new ConnectionResources(
-                env, new ConnectionWatchdog(env), new Quota(1), 32, Duration.ofMinutes(1)),
+            new ServerConnectionSettings(
+                env,
+                new ConnectionWatchdog(env),
+                new ResourceUsageLimiter(1),
+                32,
+                Duration.ofMinutes(1)),
             () -> {});
   }
 
@@ -157,7 +161,7 @@ class RequestDispatcherTest {
     }
 
     @Override
-    public boolean writeTo(Transport transport, boolean mayWait) {
+    public boolean writeTo(BlockingByteStream transport, boolean mayWait) {
       return true;
     }
 

@@ -99,7 +99,7 @@ class TlsTransportTest {
     return ByteBuffer.wrap(bytes);
   }
 
-  private static ByteBuffer readFully(Transport from, int count) throws IOException {
+  private static ByteBuffer readFully(BlockingByteStream from, int count) throws IOException {
     ByteBuffer into = ByteBuffer.allocate(count);
     while (into.hasRemaining()) {
       assertThat(from.read(into)).isPositive();

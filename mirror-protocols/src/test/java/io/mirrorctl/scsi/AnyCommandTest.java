@@ -58,7 +58,7 @@ class AnyCommandTest {
     if (row.length() > 6
         && random.nextInt(8)
             > 0) { // Use small numbers in the fields where most commands have their address and
-                   // length.
+      // length.
       Arrays.fill(cdb, 2, row.length() - 2, (byte) 0);
       cdb[row.length() == 16 ? 9 : 5] = (byte) random.nextInt(BLOCKS);
       cdb[row.length() == 10 ? 8 : row.length() - 3] = (byte) random.nextInt(8);
@@ -80,7 +80,7 @@ class AnyCommandTest {
     var disk = new MemoryDisk(BLOCKS * BLOCK);
     disk.starts = starts;
     var initiator = new Initiator(Initiator.targetOf(disk, HEADS, Env.system()), 1);
-    var task = (TaskRunner) initiator.nexus().take(0, cdb);
+    var task = (ScsiTaskDispatcher) initiator.nexus().take(0, cdb);
     ByteBuffer data = null;
     if (task.takes() > 0) {
       data = AlignedBuffers.shared().acquire((int) Math.clamp(dataBytes, 1, task.takes()));
@@ -152,7 +152,7 @@ class AnyCommandTest {
         throw new AssertionError("%s has changed byte %d".formatted(task, i));
       }
     }
-    if (changed && data != null && Blocks.COMMANDS.contains(task.opcode())) {
+    if (changed && data != null && ReadWriteCommands.COMMANDS.contains(task.opcode())) {
       assertThat(ByteBuffer.wrap(content, from, data.limit())).isEqualTo(data.rewind());
     }
   }

@@ -87,7 +87,7 @@ class CacheCommandsTest {
     var port = new TargetPort(target.name(), 1);
     var session =
         new NexusSession(new Registrant(new InitiatorPort("iqn.2026-01.test:far", 9), port), 2, 1);
-    RemoteSession guest = target.acceptGuest(session, false);
+    ForwardedInitiatorSession guest = target.acceptGuest(session, false);
     assertThat(flush(guest)).isEqualTo("GOOD");
     disk.lose(IoFailure.VOLATILE_LOSS);
     assertThat(one.outcome(FLUSH)).isEqualTo("4/4400");
@@ -101,7 +101,7 @@ class CacheCommandsTest {
     assertThat(flush(target.acceptGuest(session, true))).isEqualTo("GOOD");
   }
 
-  private static String flush(RemoteSession by) {
+  private static String flush(ForwardedInitiatorSession by) {
     byte[] cdb = HexFormat.of().parseHex(FLUSH.replace(" ", ""));
     ScsiCommand flush = by.take(Initiator.shape(512).identity(), cdb, 0);
     return Initiator.outcome(requireNonNull(flush.execute(null, Initiator.PATIENT)));

@@ -10,11 +10,11 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.SimulatedLink;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -45,7 +45,7 @@ class CommandsBetweenHeadsTest {
   private final Simulation simulation = new Simulation(1);
   private final SimulatedNode node = simulation.node("heads");
   private final Env env = node.threadedEnv();
-  private final LunState state = Initiator.newState(1, env);
+  private final LunRecordAccessor state = Initiator.newState(1, env);
   private final MemoryDisk disk = new MemoryDisk(18 << 20);
 
   /** The heads that have written, in order. */
@@ -66,7 +66,7 @@ class CommandsBetweenHeadsTest {
     private final String name;
     private final int number;
     private final ScsiTarget target;
-    private final CommandProxy proxy;
+    private final ScsiCommandForwarder proxy;
 
     /** The blocks whose range locks this head holds. */
     private final Set<Long> has = new HashSet<>();
@@ -82,17 +82,17 @@ class CommandsBetweenHeadsTest {
       this.name = name;
       this.number = number;
       this.target = new ScsiTarget("iqn.2026-01.test:disks", number);
-      this.proxy = new CommandProxy(_ -> Optional.of(target), env);
+      this.proxy = new ScsiCommandForwarder(_ -> Optional.of(target), env);
       has.add(block);
       var groups =
           new TwoHeads(AccessState.NON_OPTIMIZED, number) {
             @Override
-            public @Nullable MasterForwardingPath proxy() {
+            public @Nullable LunMasterCommandForwarder proxy() {
               return isProxyMode ? proxy : null;
             }
 
             @Override
-            public @Nullable MasterForwardingPath neighbour() {
+            public @Nullable LunMasterCommandForwarder neighbour() {
               return isProxyMode ? null : proxy;
             }
           };
@@ -378,7 +378,8 @@ class CommandsBetweenHeadsTest {
   }
 
   private static ScsiCommand writeOfGuest(Head at, Initiator of) {
-    RemoteSession guest = at.target.acceptGuest(((TargetNexus) of.nexus()).session(), false);
+    ForwardedInitiatorSession guest =
+        at.target.acceptGuest(((TargetNexus) of.nexus()).session(), false);
     byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
     return guest.take(Initiator.shape(BLOCK).identity(), cdb, 0);
   }

@@ -9,7 +9,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.RealHead;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -82,7 +82,7 @@ class DeadHeadChangesTest {
   private void serve(RealHead head, int number) throws IOException {
     var target = new ScsiTarget("iqn.2026-01.test:disks", head.incarnation());
     for (int lun = 0; lun < 2 * LAST.size(); lun++) {
-      LunState state = head.open(new UUID(3, lun));
+      LunRecordAccessor state = head.open(new UUID(3, lun));
       var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number + 1);
       var disk = new MemoryDisk(1 << 20);
       target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));

@@ -11,7 +11,7 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.ReservationType;
 import io.mirrorctl.scsi.state.Reservations;
@@ -34,7 +34,7 @@ class ExtendedCopyTest {
 
   private final MemoryDisk disk = new MemoryDisk(BYTES);
   private final MemoryDisk otherDisk = new MemoryDisk(BYTES);
-  private final LunState otherState = Initiator.newState(OTHER);
+  private final LunRecordAccessor otherState = Initiator.newState(OTHER);
   private final ScsiTarget target = new ScsiTarget("iqn.2026-01.test:disks");
   private final Initiator initiator = new Initiator(target, 1);
 

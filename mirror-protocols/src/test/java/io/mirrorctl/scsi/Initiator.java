@@ -10,7 +10,7 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.Lun;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
@@ -83,18 +83,18 @@ final class Initiator {
     return target;
   }
 
-  static LunState newState() {
+  static LunRecordAccessor newState() {
     return newState(1);
   }
 
   /** Returns the state of a new unit, which is not persisted. */
-  static LunState newState(long identity) {
+  static LunRecordAccessor newState(long identity) {
     return newState(identity, Env.system());
   }
 
-  static LunState newState(long identity, Env env) {
+  static LunRecordAccessor newState(long identity, Env env) {
     try {
-      return LunState.open(new NoOpLunStore(), identity, env);
+      return LunRecordAccessor.open(new NoOpLunStore(), identity, env);
     } catch (IOException e) {
       throw new AssertionError(e);
     }

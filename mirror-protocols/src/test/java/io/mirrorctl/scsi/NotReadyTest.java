@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -56,7 +56,7 @@ class NotReadyTest {
         new ForwardingDevice(disk) {
           @Override
           public void read(long offset, ByteBuffer into) throws IOException {
-            throw new RetryElsewhereException(IoFailure.BUSY, new IOException("disks are away"));
+            throw new RetryOnAnyNodeException(IoFailure.BUSY, new IOException("disks are away"));
           }
         };
     String read = "28 00 00000000 00 0001 00";

@@ -107,7 +107,7 @@ class OversizedCommandSplitterTest {
   }
 
   /** A master that only records the commands that it receives. */
-  private static final class Master implements MasterForwardingPath {
+  private static final class Master implements LunMasterCommandForwarder {
     private final List<String> commands = new ArrayList<>();
     private Runnable next = () -> {};
 
@@ -136,7 +136,7 @@ class OversizedCommandSplitterTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
           @Override
-          public MasterForwardingPath proxy() {
+          public LunMasterCommandForwarder proxy() {
             return master;
           }
         };

@@ -12,14 +12,14 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.TestHead;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -60,13 +60,13 @@ class ProxiedCommandsTest {
   private final MemoryDisk nothing = new MemoryDisk(4 << 20);
 
   /** The state that both heads share, as in a cluster. */
-  private final LunState state = Initiator.newState();
+  private final LunRecordAccessor state = Initiator.newState();
 
   private TestHead first;
   private TestHead second;
   private TcpProxy wire;
   private ScsiTarget master;
-  private CommandProxy toSlave;
+  private ScsiCommandForwarder toSlave;
   private ScsiTarget slave;
   private Initiator atMaster;
   private Initiator behind;
@@ -83,8 +83,8 @@ class ProxiedCommandsTest {
     nothing.away = IoFailure.GONE;
     master = new ScsiTarget("iqn.2026-01.test:disks", 1);
     slave = new ScsiTarget("iqn.2026-01.test:disks", 2);
-    toSlave = new CommandProxy(_ -> Optional.of(master), StallTolerantClock.env());
-    var toMaster = new CommandProxy(_ -> Optional.of(slave), StallTolerantClock.env());
+    toSlave = new ScsiCommandForwarder(_ -> Optional.of(master), StallTolerantClock.env());
+    var toMaster = new ScsiCommandForwarder(_ -> Optional.of(slave), StallTolerantClock.env());
     master.map(0, unit(disk, 1, toSlave));
     slave.map(0, unit(nothing, 2, toMaster));
     first = new TestHead(1, certificates, toSlave);
@@ -98,11 +98,11 @@ class ProxiedCommandsTest {
     behind = new Initiator(slave, 2);
   }
 
-  private LogicalUnit unit(BlockDevice disk, int own, CommandProxy proxy) {
+  private LogicalUnit unit(BlockDevice disk, int own, ScsiCommandForwarder proxy) {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public MasterForwardingPath proxy() {
+          public LunMasterCommandForwarder proxy() {
             return proxy;
           }
         };

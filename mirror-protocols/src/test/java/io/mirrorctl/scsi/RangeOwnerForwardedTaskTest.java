@@ -26,13 +26,13 @@ class RangeOwnerForwardedTaskTest {
   private static final String READ = "28 00 00000004 00 0002 00";
 
   private final MemoryDisk disk = new MemoryDisk(1 << 20);
-  private final List<MasterForwardingPath.ForwardedCommand> sent = new ArrayList<>();
+  private final List<LunMasterCommandForwarder.ForwardedCommand> sent = new ArrayList<>();
   private final List<Optional<ScsiResult>> ends = new ArrayList<>();
   private final Batch batch = Batch.withoutFiles();
   private boolean elsewhere = true;
 
-  private final MasterForwardingPath neighbour =
-      new MasterForwardingPath() {
+  private final LunMasterCommandForwarder neighbour =
+      new LunMasterCommandForwarder() {
         @Override
         public boolean start(Batch batch, ForwardedCommand forwarded) {
           return sent.add(forwarded);
@@ -81,7 +81,7 @@ class RangeOwnerForwardedTaskTest {
           new Shared(),
           new TwoHeads(AccessState.OPTIMIZED) {
             @Override
-            public MasterForwardingPath neighbour() {
+            public LunMasterCommandForwarder neighbour() {
               return neighbour;
             }
           },
@@ -111,9 +111,9 @@ class RangeOwnerForwardedTaskTest {
         }
       };
 
-  private MasterForwardingPath.ForwardedCommand visit(ScsiCommand command) {
+  private LunMasterCommandForwarder.ForwardedCommand visit(ScsiCommand command) {
     assertThat(command.start(batch, null, caller)).isTrue();
-    MasterForwardingPath.ForwardedCommand forwarded = sent.removeLast();
+    LunMasterCommandForwarder.ForwardedCommand forwarded = sent.removeLast();
     assertThat(forwarded.isVisit()).isTrue();
     return forwarded;
   }
@@ -151,7 +151,8 @@ class RangeOwnerForwardedTaskTest {
 
   @Test
   void aCommandFromTheOtherHeadIsNotForwardedAgain() {
-    RemoteSession guest = target.acceptGuest(((TargetNexus) initiator.nexus()).session(), false);
+    ForwardedInitiatorSession guest =
+        target.acceptGuest(((TargetNexus) initiator.nexus()).session(), false);
     ScsiCommand command = guest.take(Initiator.shape(512).identity(), cdb(), 0);
 
     assertThat(command.visit()).isEqualTo(SharedRanges.Visit.REFUSED);

@@ -123,10 +123,10 @@ class RegistrationRequestTest {
       assertThat(reservations.keys().get(nexus.registrant()))
           .as(story::toString)
           .isEqualTo(model.keys.get(one));
-      assertThat(CommandAdmission.conflicts(record, CommandAccessType.READ, nexus))
+      assertThat(ScsiCommandAdmissionChecks.conflicts(record, CommandAccessType.READ, nexus))
           .as(() -> "%s reads after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayRead(one));
-      assertThat(CommandAdmission.conflicts(record, CommandAccessType.WRITE, nexus))
+      assertThat(ScsiCommandAdmissionChecks.conflicts(record, CommandAccessType.WRITE, nexus))
           .as(() -> "%s writes after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayWrite(one));
     }

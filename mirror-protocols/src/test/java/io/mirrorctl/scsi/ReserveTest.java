@@ -13,7 +13,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
@@ -118,7 +118,7 @@ class ReserveTest {
             super.write(offset, from, options);
           }
         };
-    LunState state = Initiator.newState();
+    LunRecordAccessor state = Initiator.newState();
     target.map(0, new LogicalUnit(slow, Initiator.shape(512), state, Env.system()));
     alice.drainAttentions(target);
     bob.drainAttentions(target);
@@ -148,7 +148,7 @@ class ReserveTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public @Nullable MasterForwardingPath proxy() {
+          public @Nullable LunMasterCommandForwarder proxy() {
             if (failing.get()) {
               throw new OutOfMemoryError("planted");
             }
@@ -156,7 +156,7 @@ class ReserveTest {
           }
         };
     for (int lun : new int[] {1, 2}) {
-      LunState state = Initiator.newState(lun);
+      LunRecordAccessor state = Initiator.newState(lun);
       var disk = new MemoryDisk(1 << 20);
       target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));
     }
@@ -174,7 +174,7 @@ class ReserveTest {
     }
   }
 
-  private static boolean isClosed(LunState state) {
+  private static boolean isClosed(LunRecordAccessor state) {
     if (state.tryEnter() == null) {
       return true;
     }

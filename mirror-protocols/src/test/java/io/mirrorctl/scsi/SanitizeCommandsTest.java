@@ -17,8 +17,8 @@ import io.mirrorctl.ha.RealHead;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.LunStateTest;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.LunRecordAccessorTest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -43,7 +43,7 @@ class SanitizeCommandsTest {
   private static final String READ = "28 00 00000000 00 0001 00";
 
   private final MemoryDisk disk = new MemoryDisk(BLOCKS * 512);
-  private final LunState state = Initiator.newState();
+  private final LunRecordAccessor state = Initiator.newState();
 
   private Initiator initiator(Env env) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
@@ -78,7 +78,7 @@ class SanitizeCommandsTest {
 
   @Test
   void everyBlockIsOverwrittenWithThePattern() {
-    Initiator initiator = initiator(LunStateTest.withoutWaiting());
+    Initiator initiator = initiator(LunRecordAccessorTest.withoutWaiting());
     assertThat(overwrite(initiator, 1, 1, 2, 3)).isEqualTo("GOOD");
     assertEachBlockIs(1, 2, 3);
     assertThat(disk.takeCalls()).last().isEqualTo("flush");
@@ -329,11 +329,12 @@ class SanitizeCommandsTest {
     assertThat(otherDisk.takeCalls()).containsExactly("zero 0+1048576", "flush");
   }
 
-  private static Initiator head(int number, BlockDevice itsDisk, LunState itsState) {
+  private static Initiator head(int number, BlockDevice itsDisk, LunRecordAccessor itsState) {
     return head(number, itsDisk, itsState, Env.system());
   }
 
-  private static Initiator head(int number, BlockDevice itsDisk, LunState itsState, Env env) {
+  private static Initiator head(
+      int number, BlockDevice itsDisk, LunRecordAccessor itsState, Env env) {
     var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number);
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(itsDisk, Initiator.shape(512), itsState, heads, env));
@@ -348,7 +349,7 @@ class SanitizeCommandsTest {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var master = new RealHead(server, 1);
         var other = new RealHead(server, 2)) {
-      LunState atMaster = master.open(new UUID(3, 0));
+      LunRecordAccessor atMaster = master.open(new UUID(3, 0));
       Initiator byMaster = head(1, disk, atMaster);
       Initiator byOther = head(2, disk, other.open(new UUID(3, 0)));
       atMaster.listen((before, now) -> {

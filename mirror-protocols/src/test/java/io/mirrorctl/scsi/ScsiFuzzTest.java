@@ -10,10 +10,10 @@ import io.mirrorctl.scsi.protocol.BlockLimits;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.PortGroup;
 import io.mirrorctl.scsi.protocol.UnmapList;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordCodec;
-import io.mirrorctl.scsi.state.ModeSettings;
+import io.mirrorctl.scsi.state.ModePageSettings;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -93,7 +93,8 @@ class ScsiFuzzTest {
     if (!outcome.equals("GOOD")) {
       assertThat(record.version()).isEqualTo(1);
     }
-    assertThat(record.savedModes()).isEqualTo(save == 1 ? record.modes() : ModeSettings.DEFAULT);
+    assertThat(record.savedModes())
+        .isEqualTo(save == 1 ? record.modes() : ModePageSettings.DEFAULT);
   }
 
   /**
@@ -114,7 +115,7 @@ class ScsiFuzzTest {
     LunRecord record = unit.units().get(0).state().record();
     assertThat(heads.by(record)).extracting(PortGroup::state).contains(AccessState.OPTIMIZED);
     if (!outcome.equals("GOOD")) {
-      assertThat(record.roles()).isEqualTo(HeadRoles.NONE);
+      assertThat(record.roles()).isEqualTo(LunMasterAssignment.NONE);
     }
   }
 

@@ -12,8 +12,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.ModeSettings;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.ModePageSettings;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
@@ -70,7 +70,7 @@ class ScsiTaskTest {
 
   private final MemoryDisk disk = new MemoryDisk(1 << 20);
   private final ScsiTarget target = Initiator.targetOf(disk, 512);
-  private final LunState state = requireNonNull(target.units().get(0)).state();
+  private final LunRecordAccessor state = requireNonNull(target.units().get(0)).state();
   private final Initiator initiator = new Initiator(target, 1);
   private final Initiator other = new Initiator(target, 2);
   private final Batch batch = Batch.withoutFiles();
@@ -142,7 +142,7 @@ class ScsiTaskTest {
         waiting(() ->
             state.change(
                 new LunRecord.Change(MODES, Optional.empty()),
-                record -> record.with(new ModeSettings(false, true), record.savedModes())));
+                record -> record.with(new ModePageSettings(false, true), record.savedModes())));
     ScsiCommand later = initiator.take(WRITE);
     assertThat(later.start(batch, data, caller)).isFalse(); // The command would have to wait.
     disk.finish();
@@ -310,7 +310,8 @@ class ScsiTaskTest {
     ScsiCommand first = initiator.take(WRITE);
     ScsiCommand second = initiator.take(WRITE);
     UUID unit = Initiator.shape(512).identity();
-    RemoteSession guest = target.acceptGuest(((TargetNexus) resetting.nexus()).session(), false);
+    ForwardedInitiatorSession guest =
+        target.acceptGuest(((TargetNexus) resetting.nexus()).session(), false);
 
     Nexus.PendingAbort ending = resetting.nexus().reset(0).orElseThrow();
     ScsiCommand later = resetting.take(WRITE);
@@ -328,7 +329,11 @@ class ScsiTaskTest {
 
   @Test
   void anUndeliveredAttentionGoesToTheNextCommand() throws Exception {
-    ((TaskRunner) initiator.take(READ)).task().unitNexus().attentions().add(UnitAttentions.RESET);
+    ((ScsiTaskDispatcher) initiator.take(READ))
+        .task()
+        .unitNexus()
+        .attentions()
+        .add(UnitAttentions.RESET);
 
     ScsiCommand write = initiator.take(WRITE);
     assertThat(write.takes()).isZero();

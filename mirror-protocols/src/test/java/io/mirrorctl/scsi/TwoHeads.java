@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.PortGroup;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import io.mirrorctl.scsi.state.LunRecord;
 import java.util.HashMap;
 import java.util.List;
@@ -60,7 +60,7 @@ public class TwoHeads implements PortGroups {
   }
 
   private static int masterOf(LunRecord record) {
-    return record.roles().master().map(HeadRoles.Master::group).orElse(1);
+    return record.roles().master().map(LunMasterAssignment.Master::group).orElse(1);
   }
 
   @Override
@@ -95,6 +95,7 @@ public class TwoHeads implements PortGroups {
         ? Optional.empty()
         : Optional.of(
             record.with(
-                new HeadRoles(Optional.of(group), Optional.of(new HeadRoles.Master(group, 7)))));
+                new LunMasterAssignment(
+                    Optional.of(group), Optional.of(new LunMasterAssignment.Master(group, 7)))));
   }
 }

@@ -3,9 +3,9 @@ package io.mirrorctl.attach.worker;
 import static java.util.Objects.requireNonNull;
 import static java.util.Objects.requireNonNullElse;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdPipeline;
 import io.mirrorctl.net.Endpoint;
@@ -29,10 +29,10 @@ final class EventLoop {
   private final RequestLog log;
   private final RequestForwarder path;
   private final UsableNodeFinder search;
-  private final ControlChannel supervisor;
+  private final SupervisorWorkerChannel supervisor;
   private final List<NbdUri> nodes;
   private final Env env;
-  private final Poller poller = new Poller();
+  private final DescriptorPoller poller = new DescriptorPoller();
   private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
 
   /** Completes when the first connection attempt has ended. */
@@ -43,13 +43,13 @@ final class EventLoop {
   private int socket;
   private long nextTickMillis = Long.MIN_VALUE;
   private long nextSizeMillis = Long.MIN_VALUE;
-  private ControlChannel.@Nullable Message reported;
+  private SupervisorWorkerChannel.@Nullable Message reported;
   private boolean closeReported;
   private boolean stopped;
 
-  EventLoop(WorkerConfig config, RequestLog log, ControlChannel supervisor, Env env)
+  EventLoop(WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
       throws IOException {
-    KernelChannel kernel =
+    KernelBlockRequestChannel kernel =
         config.fuse()
             ? new FuseChannel(NativeFileDescriptor.STANDARD_INPUT, log, config.geometry())
             : new NbdChannel(NativeFileDescriptor.STANDARD_INPUT, log);
@@ -64,7 +64,9 @@ final class EventLoop {
   /** Serves the device until {@link #stop} is called. */
   void run(int preferredNode) throws IOException {
     if (log.isRevoked()) {
-      revoke("this host has lost its claim to the array; " + AttachLock.PERMANENT_REFUSAL);
+      revoke(
+          "this host has lost its claim to the array; "
+              + ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     } else {
       startSearch(preferredNode);
     }
@@ -76,13 +78,13 @@ final class EventLoop {
   private void turn() throws IOException {
     boolean sentAll = true;
     try {
-      if (pipeline != null && poller.isReadable(Poller.NODE)) {
+      if (pipeline != null && poller.isReadable(DescriptorPoller.NODE)) {
         pipeline.receive();
       }
       while (!tasks.isEmpty()) {
         tasks.remove().run();
       }
-      path.advance(poller.isReadable(Poller.KERNEL));
+      path.advance(poller.isReadable(DescriptorPoller.KERNEL));
       sentAll = pipeline == null || pipeline.send();
       if (env.millis() >= nextTickMillis) {
         tick();
@@ -91,19 +93,20 @@ final class EventLoop {
       connectionLost(e);
     }
     poller.watch(
-        Poller.KERNEL,
+        DescriptorPoller.KERNEL,
         NativeFileDescriptor.STANDARD_INPUT.descriptor(),
-        path.intake() == KernelChannel.Received.NOTHING,
+        path.intake() == KernelBlockRequestChannel.Received.NOTHING,
         path.hasUnsentReplies());
-    poller.watch(Poller.NODE, socket, pipeline != null, pipeline != null && !sentAll);
-    poller.await(stopped || path.intake() == KernelChannel.Received.REQUEST ? 0 : TICK_MILLIS);
+    poller.watch(DescriptorPoller.NODE, socket, pipeline != null, pipeline != null && !sentAll);
+    poller.await(
+        stopped || path.intake() == KernelBlockRequestChannel.Received.REQUEST ? 0 : TICK_MILLIS);
   }
 
   private void tick() throws IOException {
     nextTickMillis = env.millis() + TICK_MILLIS;
-    if (path.intake() == KernelChannel.Received.CLOSED && !closeReported) {
+    if (path.intake() == KernelBlockRequestChannel.Received.CLOSED && !closeReported) {
       closeReported = true;
-      supervisor.send(ControlChannel.Type.CLOSED, "");
+      supervisor.send(SupervisorWorkerChannel.Type.CLOSED, "");
     }
     if (pipeline != null) {
       pipeline.checkTimeout(path.timeout());
@@ -122,7 +125,7 @@ final class EventLoop {
         post(() -> {
           if (pipeline == current) {
             path.resized(bytes);
-            supervisor.send(ControlChannel.Type.SIZE, Long.toString(log.deviceBytes()));
+            supervisor.send(SupervisorWorkerChannel.Type.SIZE, Long.toString(log.deviceBytes()));
           }
         });
       } catch (IOException e) {
@@ -138,7 +141,9 @@ final class EventLoop {
     pipeline = null;
     path.disconnected(cause);
     report(
-        path.isOutOfSpace() ? ControlChannel.Type.NO_SPACE : ControlChannel.Type.NO_NODE,
+        path.isOutOfSpace()
+            ? SupervisorWorkerChannel.Type.NO_SPACE
+            : SupervisorWorkerChannel.Type.NO_NODE,
         "lost the connection to %s: %s".formatted(nodes.get(node).address(), cause.getMessage()));
     startSearch(node + 1);
   }
@@ -149,7 +154,9 @@ final class EventLoop {
       try {
         var found =
             search.reattach(
-                first, bytes, reason -> post(() -> report(ControlChannel.Type.NO_NODE, reason)));
+                first,
+                bytes,
+                reason -> post(() -> report(SupervisorWorkerChannel.Type.NO_NODE, reason)));
         post(() -> connected(found));
       } catch (IOException e) {
         post(() -> revoke(requireNonNullElse(e.getMessage(), e.toString())));
@@ -174,18 +181,20 @@ final class EventLoop {
 
   private void revoke(String reason) {
     log.revoke();
-    report(ControlChannel.Type.REVOKED, reason);
+    report(SupervisorWorkerChannel.Type.REVOKED, reason);
   }
 
   private void reportConnection() {
     report(
-        path.isOutOfSpace() ? ControlChannel.Type.NO_SPACE : ControlChannel.Type.CONNECTED,
+        path.isOutOfSpace()
+            ? SupervisorWorkerChannel.Type.NO_SPACE
+            : SupervisorWorkerChannel.Type.CONNECTED,
         Integer.toString(node));
   }
 
-  private void report(ControlChannel.Type type, String text) {
+  private void report(SupervisorWorkerChannel.Type type, String text) {
     if (reported == null || reported.type() != type || !reported.text().equals(text)) {
-      reported = new ControlChannel.Message(type, text);
+      reported = new SupervisorWorkerChannel.Message(type, text);
       supervisor.send(type, text);
     }
     attempted.complete(true);
@@ -193,7 +202,7 @@ final class EventLoop {
 
   /** Flushes the array, releases it and stops the loop. Any thread may call this method. */
   void detach() {
-    Background.onSuccess(
+    BackgroundTasks.onSuccess(
         attempted, _ -> post(() -> path.flush(success -> post(() -> release(success)))));
   }
 
@@ -203,7 +212,7 @@ final class EventLoop {
       pipeline = null;
       path.disconnected(new EOFException("the array has been detached"));
     }
-    supervisor.send(ControlChannel.Type.DETACHED, Boolean.toString(flushed));
+    supervisor.send(SupervisorWorkerChannel.Type.DETACHED, Boolean.toString(flushed));
     stopped = true;
   }
 

@@ -15,7 +15,7 @@ import java.nio.file.Path;
  * process were killed during that system call, the kernel would keep the descriptor open and wait
  * for a reply.
  */
-public final class FuseChannel implements KernelChannel {
+public final class FuseChannel implements KernelBlockRequestChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");
 
   // Opcodes.

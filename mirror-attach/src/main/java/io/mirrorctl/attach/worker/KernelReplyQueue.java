@@ -10,10 +10,10 @@ import java.util.Deque;
  */
 final class KernelReplyQueue {
   private final RequestLog log;
-  private final KernelChannel kernel;
+  private final KernelBlockRequestChannel kernel;
   private final Deque<KernelRequest> unsent = new ArrayDeque<>();
 
-  KernelReplyQueue(RequestLog log, KernelChannel kernel) {
+  KernelReplyQueue(RequestLog log, KernelBlockRequestChannel kernel) {
     this.log = log;
     this.kernel = kernel;
   }

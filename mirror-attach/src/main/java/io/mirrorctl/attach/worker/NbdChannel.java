@@ -2,7 +2,7 @@ package io.mirrorctl.attach.worker;
 
 import static com.google.common.base.Preconditions.checkState;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
@@ -15,7 +15,7 @@ import java.nio.ByteOrder;
  * {@code mmsghdr}. The structure's padding holds the sum of all earlier byte counts for the slot. A
  * single memory store updates both the count and the sum.
  */
-final class NbdChannel implements KernelChannel {
+final class NbdChannel implements KernelBlockRequestChannel {
   // Offsets in the slot's message area.
   private static final int MSG_IOV = 16;
   private static final int MSG_IOVLEN = 24;
@@ -51,23 +51,30 @@ final class NbdChannel implements KernelChannel {
   @Override
   public Received receive(KernelRequest request) {
     int message = log.messageStart(request);
-    if (!transfer(SystemCall.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, 0)) {
+    if (!transfer(SystemCall.RECVMMSG, request, 0, HEADER, NbdProtocolConstants.REQUEST_BYTES, 0)) {
       return incomplete();
     }
     checkState(
-        wire.getInt(message + HEADER) == Nbd.REQUEST_MAGIC, "the kernel's NBD stream is corrupt");
+        wire.getInt(message + HEADER) == NbdProtocolConstants.REQUEST_MAGIC,
+        "the kernel's NBD stream is corrupt");
     int command = wire.getShort(message + COMMAND);
-    if (command == Nbd.CMD_DISC) {
+    if (command == NbdProtocolConstants.CMD_DISC) {
       return Received.CLOSED;
     }
     request.kind = kind(command, wire.getShort(message + FLAGS));
     request.offset = wire.getLong(message + OFFSET);
     request.length = Integer.toUnsignedLong(wire.getInt(message + LENGTH));
-    if (transferred(request) == Nbd.REQUEST_BYTES && !log.place(request, request.dataBytes())) {
+    if (transferred(request) == NbdProtocolConstants.REQUEST_BYTES
+        && !log.place(request, request.dataBytes())) {
       return Received.NO_ROOM;
     }
     return transfer(
-            SystemCall.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, payloadBytes(request))
+            SystemCall.RECVMMSG,
+            request,
+            0,
+            HEADER,
+            NbdProtocolConstants.REQUEST_BYTES,
+            payloadBytes(request))
         ? Received.REQUEST
         : incomplete();
   }
@@ -78,12 +85,12 @@ final class NbdChannel implements KernelChannel {
 
   private static KernelRequest.Kind kind(int command, int flags) {
     return switch (command) {
-      case Nbd.CMD_READ -> KernelRequest.Kind.READ;
-      case Nbd.CMD_WRITE -> KernelRequest.Kind.WRITE;
-      case Nbd.CMD_FLUSH -> KernelRequest.Kind.FLUSH;
-      case Nbd.CMD_TRIM -> KernelRequest.Kind.DISCARD;
-      case Nbd.CMD_WRITE_ZEROES ->
-          (flags & Nbd.CMD_FLAG_NO_HOLE) != 0
+      case NbdProtocolConstants.CMD_READ -> KernelRequest.Kind.READ;
+      case NbdProtocolConstants.CMD_WRITE -> KernelRequest.Kind.WRITE;
+      case NbdProtocolConstants.CMD_FLUSH -> KernelRequest.Kind.FLUSH;
+      case NbdProtocolConstants.CMD_TRIM -> KernelRequest.Kind.DISCARD;
+      case NbdProtocolConstants.CMD_WRITE_ZEROES ->
+          (flags & NbdProtocolConstants.CMD_FLAG_NO_HOLE) != 0
               ? KernelRequest.Kind.ZERO
               : KernelRequest.Kind.DISCARD;
       default ->
@@ -94,18 +101,25 @@ final class NbdChannel implements KernelChannel {
   @Override
   public boolean reply(KernelRequest request) {
     int message = log.messageStart(request);
-    wire.putInt(message + REPLY, Nbd.SIMPLE_REPLY_MAGIC).putInt(message + REPLY + 4, request.errno);
+    wire.putInt(message + REPLY, NbdProtocolConstants.SIMPLE_REPLY_MAGIC)
+        .putInt(message + REPLY + 4, request.errno);
     wire.putLong(message + REPLY + 8, wire.getLong(message + COOKIE));
     int dataBytes =
         request.errno == 0 && request.kind == KernelRequest.Kind.READ ? request.dataBytes() : 0;
-    int before = Nbd.REQUEST_BYTES + payloadBytes(request);
-    return transfer(SystemCall.SENDMMSG, request, before, REPLY, Nbd.SIMPLE_REPLY_BYTES, dataBytes)
+    int before = NbdProtocolConstants.REQUEST_BYTES + payloadBytes(request);
+    return transfer(
+            SystemCall.SENDMMSG,
+            request,
+            before,
+            REPLY,
+            NbdProtocolConstants.SIMPLE_REPLY_BYTES,
+            dataBytes)
         || closed;
   }
 
   @Override
   public boolean isReplyStarted(KernelRequest request) {
-    return transferred(request) > Nbd.REQUEST_BYTES + payloadBytes(request);
+    return transferred(request) > NbdProtocolConstants.REQUEST_BYTES + payloadBytes(request);
   }
 
   private static int payloadBytes(KernelRequest request) {

@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Requests wait while there is no connection. All unflushed writes, discards and zeroing
  * requests are replayed on each new connection. The replay is safe because of two conditions under
  * which a node admits this client: the client's earlier connections have nothing in flight, and no
- * other client has written since ({@link io.mirrorctl.nbd.AttachLock}).
+ * other client has written since ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}).
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -57,7 +57,7 @@ final class RequestForwarder {
   private static final int MAX_STALLS = 3;
 
   private final RequestLog log;
-  private final KernelChannel kernel;
+  private final KernelBlockRequestChannel kernel;
   private final Env env;
   private final KernelReplyQueue replies;
   private final UnflushedWriteQueue changes;
@@ -69,7 +69,7 @@ final class RequestForwarder {
 
   private @Nullable NodeConnection node;
   private @Nullable KernelRequest incoming;
-  private KernelChannel.Received intake = KernelChannel.Received.REQUEST;
+  private KernelBlockRequestChannel.Received intake = KernelBlockRequestChannel.Received.REQUEST;
   private int bytesInFlight;
   private long retryAtMillis;
   private long reclaimAtMillis = Long.MIN_VALUE;
@@ -79,7 +79,7 @@ final class RequestForwarder {
    * Creates the data path and recovers any requests that the previous worker left in the request
    * log.
    */
-  RequestForwarder(RequestLog log, KernelChannel kernel, int nodes, Env env) {
+  RequestForwarder(RequestLog log, KernelBlockRequestChannel kernel, int nodes, Env env) {
     this.log = log;
     this.kernel = kernel;
     this.env = env;
@@ -113,8 +113,8 @@ final class RequestForwarder {
    */
   void advance(boolean readable) throws DeviceException {
     replies.send();
-    if (intake != KernelChannel.Received.CLOSED
-        && (readable || intake != KernelChannel.Received.NOTHING)) {
+    if (intake != KernelBlockRequestChannel.Received.CLOSED
+        && (readable || intake != KernelBlockRequestChannel.Received.NOTHING)) {
       receiveBatch();
     }
     if (log.isRevoked()) {
@@ -128,7 +128,7 @@ final class RequestForwarder {
       queued.addAll(delayed);
       delayed.clear();
     }
-    if (intake == KernelChannel.Received.NO_ROOM) {
+    if (intake == KernelBlockRequestChannel.Received.NO_ROOM) {
       reclaimRoom();
     }
     flushes.dispatch(node);
@@ -147,11 +147,11 @@ final class RequestForwarder {
         incoming = log.allocate();
       }
       if (incoming == null) {
-        intake = KernelChannel.Received.NO_ROOM;
+        intake = KernelBlockRequestChannel.Received.NO_ROOM;
         return;
       }
       intake = kernel.receive(incoming);
-      if (intake != KernelChannel.Received.REQUEST) {
+      if (intake != KernelBlockRequestChannel.Received.REQUEST) {
         return;
       }
       bytes += incoming.dataBytes();
@@ -373,7 +373,7 @@ final class RequestForwarder {
   }
 
   /** Returns the result of the last attempt to receive a request. */
-  KernelChannel.Received intake() {
+  KernelBlockRequestChannel.Received intake() {
     return intake;
   }
 

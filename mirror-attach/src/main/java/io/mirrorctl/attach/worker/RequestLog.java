@@ -250,7 +250,7 @@ public final class RequestLog {
 
   /**
    * Returns the offset of the slot's message area, whose 120 bytes belong to the {@link
-   * KernelChannel}.
+   * KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
     return start(request.slot) + MESSAGE;

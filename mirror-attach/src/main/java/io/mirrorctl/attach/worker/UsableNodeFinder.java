@@ -6,12 +6,12 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.ExportProbe;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.client.NbdExportInfoQuery;
 import io.mirrorctl.nbd.client.NbdPipeline;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -59,12 +59,15 @@ public final class UsableNodeFinder {
    * @throws IOException with the first node's error, if no node admits the client
    */
   public static Found<NbdDevice> attach(
-      List<NbdUri> nodes, NbdClientTls tls, AttachLock.Client self, Env env)
+      List<NbdUri> nodes, NbdClientTls tls, ExclusiveClientAttachLock.Client self, Env env)
       throws IOException, InterruptedException {
     NbdClientConfig client = clientConfig(tls);
     var probes =
         new ParallelNodeProber(
-            nodes.size(), 0, node -> ExportProbe.sizeBytes(nodes.get(node), client, env), env);
+            nodes.size(),
+            0,
+            node -> NbdExportInfoQuery.sizeBytes(nodes.get(node), client, env),
+            env);
     Map<Integer, IOException> errors = new HashMap<>();
     while (errors.size() < nodes.size()) {
       ParallelNodeProber.Result probe = probes.next();
@@ -76,7 +79,7 @@ public final class UsableNodeFinder {
         if (probe.timedOut()) {
           probe.check();
         } // If the probe failed for any other reason, try to attach anyway, because that gives a
-          // more precise error.
+        // more precise error.
         return new Found<>(
             probe.node(), NbdDevice.attach(nodes.get(probe.node()), client, self, false, env));
       } catch (IOException e) {
@@ -113,7 +116,7 @@ public final class UsableNodeFinder {
         return new Found<>(probe.node(), pipeline);
       } catch (IOException e) {
         String reason = String.valueOf(e.getMessage());
-        if (reason.contains(AttachLock.PERMANENT_REFUSAL)) {
+        if (reason.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)) {
           throw e;
         }
         obstacles.accept(reason);
@@ -123,7 +126,7 @@ public final class UsableNodeFinder {
 
   /** Queries the array's size on a node. Any thread may call this method. */
   long sizeAt(int node) throws IOException {
-    return ExportProbe.sizeBytes(config.nodes().get(node), client, env);
+    return NbdExportInfoQuery.sizeBytes(config.nodes().get(node), client, env);
   }
 
   private NbdPipeline connect(int node, long deviceBytes) throws IOException {

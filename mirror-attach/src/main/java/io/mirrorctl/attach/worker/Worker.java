@@ -48,12 +48,12 @@ public final class Worker {
       int _ = SystemCall.SIGNAL.call(signal, SIG_IGN, 0);
     }
     try (var supervisor =
-        new ControlChannel(SocketChannel.open(UnixDomainSocketAddress.of(socket)))) {
+        new SupervisorWorkerChannel(SocketChannel.open(UnixDomainSocketAddress.of(socket)))) {
       try {
         serve(supervisor, Env.system());
         Runtime.getRuntime().halt(0);
       } catch (IOException e) {
-        supervisor.send(ControlChannel.Type.UNABLE, String.valueOf(e.getMessage()));
+        supervisor.send(SupervisorWorkerChannel.Type.UNABLE, String.valueOf(e.getMessage()));
       }
     } catch (IOException e) {
       System.err.println("mirrorctl: the worker cannot reach its attachment: " + e.getMessage());
@@ -61,16 +61,16 @@ public final class Worker {
     Runtime.getRuntime().halt(1);
   }
 
-  private static void serve(ControlChannel supervisor, Env env) throws IOException {
+  private static void serve(SupervisorWorkerChannel supervisor, Env env) throws IOException {
     WorkerConfig config = WorkerConfig.decode(supervisor.receive().text());
     RequestLog log = RequestLog.open(config.log());
     try (SocketChannel trial = SocketChannel.open(StandardProtocolFamily.UNIX)) {
       // An unsuitable Java runtime must fail here, before this worker takes over the device.
       NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
     }
-    supervisor.send(ControlChannel.Type.READY, String.join("\n", ownFiles(config.tls())));
-    ControlChannel.Message order = supervisor.receive();
-    if (order.type() == ControlChannel.Type.SERVE) {
+    supervisor.send(SupervisorWorkerChannel.Type.READY, String.join("\n", ownFiles(config.tls())));
+    SupervisorWorkerChannel.Message order = supervisor.receive();
+    if (order.type() == SupervisorWorkerChannel.Type.SERVE) {
       var loop = new EventLoop(config, log, supervisor, env);
       env.io().execute(() -> receiveCommands(supervisor, loop));
       loop.run(Integer.parseInt(order.text()));
@@ -93,7 +93,7 @@ public final class Worker {
     return files;
   }
 
-  private static void receiveCommands(ControlChannel supervisor, EventLoop loop) {
+  private static void receiveCommands(SupervisorWorkerChannel supervisor, EventLoop loop) {
     try {
       while (true) {
         switch (supervisor.receive().type()) {

@@ -1,6 +1,6 @@
 package io.mirrorctl.attach.worker;
 
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
@@ -25,7 +25,7 @@ import java.util.stream.Collectors;
 public record WorkerConfig(
     List<NbdUri> nodes,
     NbdClientTls tls,
-    AttachLock.Client client,
+    ExclusiveClientAttachLock.Client client,
     String description,
     AttachedDeviceGeometry geometry,
     boolean fuse,
@@ -66,7 +66,7 @@ public record WorkerConfig(
             file.apply("tls-cert"),
             file.apply("tls-key"),
             flag.test("tls-verify-hostname")),
-        new AttachLock.Client(
+        new ExclusiveClientAttachLock.Client(
             UUID.fromString(values.getProperty("client")), values.getProperty("host")),
         values.getProperty("description"),
         new AttachedDeviceGeometry(

@@ -13,7 +13,7 @@
  * </ul>
  *
  * <p>Not API: may change in any release. However, a new worker must accept the {@code RequestLog},
- * {@code WorkerConfig} and {@code ControlChannel} of every earlier supervisor.
+ * {@code WorkerConfig} and {@code SupervisorWorkerChannel} of every earlier supervisor.
  */
 @NullMarked
 package io.mirrorctl.attach.worker;

@@ -56,7 +56,7 @@ class FuseChannelTest {
             Env.system().io(),
             () -> {
               try (kernel) {
-                while (worker.path.intake() != KernelChannel.Received.CLOSED) {
+                while (worker.path.intake() != KernelBlockRequestChannel.Received.CLOSED) {
                   worker.step();
                   LockSupport.parkNanos(200_000);
                 }

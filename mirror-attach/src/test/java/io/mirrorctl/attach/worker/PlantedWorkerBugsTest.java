@@ -45,7 +45,7 @@ class PlantedWorkerBugsTest {
         Arguments.of(
             bug(
                 "worker-early-flush: a flush overtakes the replay",
-                "Flushes",
+                "FlushCoordinator",
                 "changes.isReplaying()",
                 "false"),
             "RequestForwarderTest#aBrieflyRefusedReplayCausesNoError",
@@ -69,7 +69,7 @@ class PlantedWorkerBugsTest {
         Arguments.of(
             bug(
                 "worker-partial-reply: another reply interrupts a partial one",
-                "Replies",
+                "KernelReplyQueue",
                 "kernel.isReplyStarted(request)",
                 "false"),
             KILLS,

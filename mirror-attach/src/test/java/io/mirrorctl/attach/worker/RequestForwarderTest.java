@@ -3,7 +3,7 @@ package io.mirrorctl.attach.worker;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.time.Duration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -60,13 +60,13 @@ class RequestForwarderTest {
 
     resize(32);
     assertThat(device.worker.log.deviceBytes()).isEqualTo(33 * BLOCK);
-    assertThat(device.succeeds(device.start(Nbd.CMD_WRITE, 32, 1, 2))).isFalse();
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_WRITE, 32, 1, 2))).isFalse();
   }
 
   @Test
   void requestsWaitWithoutANode() {
     device.worker.reachable = false;
-    var write = device.start(Nbd.CMD_WRITE, 0, 1, 1);
+    var write = device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 1);
     device.run(LONG_TIME);
     assertThat(write.done).isFalse();
 
@@ -77,7 +77,7 @@ class RequestForwarderTest {
   @Test
   void writesWaitForSpaceWhileReadsContinue() {
     nodes.fullForWrites = true;
-    var write = device.start(Nbd.CMD_WRITE, 0, 1, 1);
+    var write = device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 1);
     device.run(LONG_TIME);
     assertThat(write.done).isFalse();
     assertThat(device.worker.path.isOutOfSpace()).isTrue();
@@ -94,7 +94,7 @@ class RequestForwarderTest {
     device.write(0, 1, 1);
     nodes.loseWrites(0);
     nodes.fullForFlushes = true;
-    var flush = device.start(Nbd.CMD_FLUSH, 0, 0, 0);
+    var flush = device.start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0);
     device.run(LONG_TIME);
     nodes.fullForFlushes = false;
 
@@ -106,7 +106,7 @@ class RequestForwarderTest {
   void aRequestThatStallsEveryConnectionFailsAlone() {
     nodes.slowBytes = BLOCK;
 
-    assertThat(device.succeeds(device.start(Nbd.CMD_WRITE, 0, 1, 1))).isFalse();
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 1))).isFalse();
     assertThat(device.read(1, 1)).containsOnly(0);
   }
 
@@ -151,8 +151,8 @@ class RequestForwarderTest {
     device.worker.log.revoke();
 
     for (int i = 0; i < 2; i++) {
-      assertThat(device.succeeds(device.start(Nbd.CMD_READ, 0, 1, 0))).isFalse();
-      assertThat(device.succeeds(device.start(Nbd.CMD_WRITE, 0, 1, 2))).isFalse();
+      assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_READ, 0, 1, 0))).isFalse();
+      assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 2))).isFalse();
       assertThat(device.flush()).isFalse();
       device.worker.kill();
     }
@@ -162,8 +162,9 @@ class RequestForwarderTest {
   @Test
   void aReplayDoesNotUndoZeroing() {
     device.write(0, 3, 1);
-    assertThat(device.succeeds(device.start(Nbd.CMD_WRITE_ZEROES, 1, 1, 0))).isTrue();
-    assertThat(device.succeeds(device.start(Nbd.CMD_TRIM, 2, 1, 0))).isTrue();
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_WRITE_ZEROES, 1, 1, 0)))
+        .isTrue();
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_TRIM, 2, 1, 0))).isTrue();
     nodes.die();
 
     assertThat(device.read(0, 3)).containsExactly(1, 0, 0);
@@ -185,7 +186,7 @@ class RequestForwarderTest {
     nodes.fullForWrites = true;
     nodes.die();
     device.worker.holdReadReplies = true;
-    var read = device.start(Nbd.CMD_READ, 0, 2, 0);
+    var read = device.start(NbdProtocolConstants.CMD_READ, 0, 2, 0);
     device.run(100);
     nodes.fullForWrites = false;
     assertFlushLeaves(0, 1);
@@ -243,7 +244,7 @@ class RequestForwarderTest {
     nodes.refuseBelow(BLOCK);
     nodes.die();
     device.write(1, 1, 2);
-    assertThat(device.succeeds(device.start(Nbd.CMD_TRIM, 2, 1, 0))).isTrue();
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_TRIM, 2, 1, 0))).isTrue();
     assertThat(device.read(0, 4)).containsExactly(1, 2, 0, 1);
 
     nodes.refuseBelow(0);

@@ -3,7 +3,7 @@ package io.mirrorctl.attach.worker;
 import static com.google.common.base.Preconditions.checkState;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
 import java.util.Arrays;
@@ -33,7 +33,8 @@ final class SimulatedDevice implements AutoCloseable {
   private final NativeFileDescriptor server;
   private final Queue<ByteBuffer> outgoing = new ArrayDeque<>();
   private final Map<Long, Call> pending = new HashMap<>();
-  private final ByteBuffer header = ByteBuffer.allocateDirect(Nbd.SIMPLE_REPLY_BYTES);
+  private final ByteBuffer header =
+      ByteBuffer.allocateDirect(NbdProtocolConstants.SIMPLE_REPLY_BYTES);
   private long cookie;
   private IntSupplier chunk = () -> Integer.MAX_VALUE;
 
@@ -57,11 +58,11 @@ final class SimulatedDevice implements AutoCloseable {
   }
 
   Call start(int command, int block, int blocks, int value) {
-    byte[] payload = new byte[command == Nbd.CMD_WRITE ? blocks * BLOCK : 0];
+    byte[] payload = new byte[command == NbdProtocolConstants.CMD_WRITE ? blocks * BLOCK : 0];
     Arrays.fill(payload, (byte) value);
     outgoing.add(
-        ByteBuffer.allocateDirect(Nbd.REQUEST_BYTES + payload.length)
-            .putInt(Nbd.REQUEST_MAGIC)
+        ByteBuffer.allocateDirect(NbdProtocolConstants.REQUEST_BYTES + payload.length)
+            .putInt(NbdProtocolConstants.REQUEST_MAGIC)
             .putInt(command)
             .putLong(++cookie)
             .putLong((long) block * BLOCK)
@@ -69,7 +70,8 @@ final class SimulatedDevice implements AutoCloseable {
             .put(payload)
             .flip());
     var call = new Call();
-    call.data = ByteBuffer.allocateDirect(command == Nbd.CMD_READ ? blocks * BLOCK : 0);
+    call.data =
+        ByteBuffer.allocateDirect(command == NbdProtocolConstants.CMD_READ ? blocks * BLOCK : 0);
     pending.put(cookie, call);
     return call;
   }
@@ -89,7 +91,7 @@ final class SimulatedDevice implements AutoCloseable {
   private void receiveReply() {
     assertThat(header.getInt(0))
         .as("the magic number of a reply")
-        .isEqualTo(Nbd.SIMPLE_REPLY_MAGIC);
+        .isEqualTo(NbdProtocolConstants.SIMPLE_REPLY_MAGIC);
     Call call = pending.get(header.getLong(8));
     assertThat(call).as("the request for a reply").isNotNull();
     call.errno = header.getInt(4);
@@ -121,15 +123,15 @@ final class SimulatedDevice implements AutoCloseable {
   }
 
   void write(int block, int blocks, int value) {
-    assertThat(succeeds(start(Nbd.CMD_WRITE, block, blocks, value))).isTrue();
+    assertThat(succeeds(start(NbdProtocolConstants.CMD_WRITE, block, blocks, value))).isTrue();
   }
 
   boolean flush() {
-    return succeeds(start(Nbd.CMD_FLUSH, 0, 0, 0));
+    return succeeds(start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0));
   }
 
   byte[] read(int block, int blocks) {
-    return result(start(Nbd.CMD_READ, block, blocks, 0));
+    return result(start(NbdProtocolConstants.CMD_READ, block, blocks, 0));
   }
 
   byte[] result(Call read) {

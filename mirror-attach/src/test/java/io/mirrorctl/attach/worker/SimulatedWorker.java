@@ -28,7 +28,7 @@ final class SimulatedWorker {
   }
 
   private final VolatileCacheNodes nodes;
-  private final Function<RequestLog, KernelChannel> channels;
+  private final Function<RequestLog, KernelBlockRequestChannel> channels;
   private final Random random;
   private final ByteBuffer memory = ByteBuffer.allocateDirect(RequestLog.BYTES);
   private final List<Operation> network = new ArrayList<>();
@@ -53,7 +53,9 @@ final class SimulatedWorker {
   int kills;
 
   SimulatedWorker(
-      VolatileCacheNodes nodes, Function<RequestLog, KernelChannel> channels, long seed) {
+      VolatileCacheNodes nodes,
+      Function<RequestLog, KernelBlockRequestChannel> channels,
+      long seed) {
     this.nodes = nodes;
     this.channels = channels;
     this.random = new Random(seed);
@@ -144,10 +146,10 @@ final class SimulatedWorker {
     }
   }
 
-  private final class MortalChannel implements KernelChannel {
-    private final KernelChannel real;
+  private final class MortalChannel implements KernelBlockRequestChannel {
+    private final KernelBlockRequestChannel real;
 
-    MortalChannel(KernelChannel real) {
+    MortalChannel(KernelBlockRequestChannel real) {
       this.real = real;
     }
 

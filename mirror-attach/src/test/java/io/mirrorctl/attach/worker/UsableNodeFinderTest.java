@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdPipeline;
@@ -46,7 +46,7 @@ class UsableNodeFinderTest {
         new WorkerConfig(
             Stream.of(exports).map(server::uri).map(NbdUri::parse).toList(),
             NbdClientTls.DEFAULT,
-            new AttachLock.Client(new UUID(1, 1), "h1"),
+            new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1"),
             "",
             new AttachedDeviceGeometry(BYTES, 512, true),
             true,

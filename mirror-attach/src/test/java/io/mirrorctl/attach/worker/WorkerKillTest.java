@@ -2,7 +2,7 @@ package io.mirrorctl.attach.worker;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -34,8 +34,8 @@ class WorkerKillTest {
         } else if (random.nextInt(4) == 0) {
           nodes.loseWrites(1);
         }
-        var whole = device.start(Nbd.CMD_READ, 0, BLOCKS, 0);
-        var part = device.start(Nbd.CMD_READ, 0, 16, 0);
+        var whole = device.start(NbdProtocolConstants.CMD_READ, 0, BLOCKS, 0);
+        var part = device.start(NbdProtocolConstants.CMD_READ, 0, 16, 0);
         if (random.nextInt(3) == 0) {
           assertThat(device.flush()).isTrue();
           assertThat(SimulatedDevice.values(nodes.durable())).isEqualTo(expected);
@@ -53,10 +53,15 @@ class WorkerKillTest {
       int first = random.nextInt(BLOCKS);
       int blocks = 1 + random.nextInt(Math.min(20, BLOCKS - first));
       int value = random.nextInt(10) == 0 ? 0 : 1 + random.nextInt(127);
-      calls.add(device.start(value == 0 ? Nbd.CMD_TRIM : Nbd.CMD_WRITE, first, blocks, value));
+      calls.add(
+          device.start(
+              value == 0 ? NbdProtocolConstants.CMD_TRIM : NbdProtocolConstants.CMD_WRITE,
+              first,
+              blocks,
+              value));
       Arrays.fill(expected, first, first + blocks, (byte) value);
       if (random.nextInt(8) == 0) {
-        calls.add(device.start(Nbd.CMD_FLUSH, 0, 0, 0));
+        calls.add(device.start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0));
       }
     }
     calls.forEach(call -> assertThat(device.succeeds(call)).isTrue());

@@ -2,16 +2,16 @@ package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.attach.AttachedArray;
-import io.mirrorctl.attach.Attachment;
 import io.mirrorctl.attach.AttachmentProcess;
+import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
-import io.mirrorctl.attach.HostProgram;
+import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.answer.CommandException;
@@ -128,11 +128,11 @@ public final class AttachCommand extends DiskSubcommand {
     if (foreground && (mkfs.isPresent() || atBoot)) {
       throw usage("--foreground cannot be combined with --mkfs or --at-boot");
     }
-    Optional<FileSystemCreation> fileSystem = parsed(() -> mkfs.map(FileSystemCreation::new));
+    Optional<BlankDeviceFormatter> fileSystem = parsed(() -> mkfs.map(BlankDeviceFormatter::new));
     Optional<Path> directory =
         at.isPresent() ? Optional.of(at.get().toFile().getCanonicalFile().toPath()) : at;
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    var boot = new SystemdMountConfig(HostSystem.local(), array);
+    var boot = new SystemdMountConfig(HostFilesAndPrograms.local(), array);
     Optional<SystemdMountConfig.Plan> plan =
         atBoot
             ? Optional.of(
@@ -142,7 +142,7 @@ public final class AttachCommand extends DiskSubcommand {
       boot.install(plan.get(), notes);
       return printAttached(array, directory, console);
     }
-    Attachment.checkFree(array, directory);
+    BlockDeviceAttachment.checkFree(array, directory);
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
@@ -152,7 +152,7 @@ public final class AttachCommand extends DiskSubcommand {
       Files.createDirectories(directory.get());
     }
     var request =
-        new Attachment.Request(
+        new BlockDeviceAttachment.Request(
             array,
             found.nodes(),
             found.tls(),
@@ -161,8 +161,8 @@ public final class AttachCommand extends DiskSubcommand {
             mountOptions.orElse(""),
             patient);
     if (foreground) {
-      Attachment attachment =
-          Attachment.start(
+      BlockDeviceAttachment attachment =
+          BlockDeviceAttachment.start(
               request, begun -> ServerLifecycle.onEnd(() -> end(begun, console)), Env.system());
       ServerLifecycle.serve(attachment.readyLine(), console);
       return ExitCode.DONE;
@@ -176,7 +176,7 @@ public final class AttachCommand extends DiskSubcommand {
         Path device = AttachedArray.find(array).orElseThrow().device().orElseThrow();
         fileSystem.get().apply(array, device, notes);
         if (directory.isPresent()) {
-          HostProgram.run(
+          ExternalProgramRunner.run(
               "mount",
               "-o",
               mountOptions.orElse("defaults"),
@@ -211,7 +211,7 @@ public final class AttachCommand extends DiskSubcommand {
     return ExitCode.DONE;
   }
 
-  private static void end(Attachment attachment, Console console) {
+  private static void end(BlockDeviceAttachment attachment, Console console) {
     attachment.announceDetach();
     var _ = ServerLifecycle.extendStopTimeout(attachment.watchProgress());
     // A closed attachment has failed, and the process then exits with the status of that failure.
@@ -275,23 +275,23 @@ public final class AttachCommand extends DiskSubcommand {
     return options;
   }
 
-  private Report list() throws IOException {
-    List<Report> rows = new ArrayList<>();
+  private CommandOutputReport list() throws IOException {
+    List<CommandOutputReport> rows = new ArrayList<>();
     for (AttachedArray attached : AttachedArray.all()) {
       rows.add(report(attached).build());
     }
-    var report = Report.builder().table("attached", rows);
+    var report = CommandOutputReport.builder().table("attached", rows);
     if (rows.isEmpty()) {
       report.line("nothing is attached");
     }
     return report.build();
   }
 
-  private static Report.Builder report(AttachedArray attached) throws IOException {
+  private static CommandOutputReport.Builder report(AttachedArray attached) throws IOException {
     String device = attached.device().map(Path::toString).orElse(null);
     String state = attached.stateText();
     List<String> mounts = attached.mounts().stream().map(Path::toString).toList();
-    return Report.builder()
+    return CommandOutputReport.builder()
         .field("name", "Name", attached.name())
         .field("device", "Device", device, device == null ? "-" : device)
         .field("mounts", "Mounted at", mounts, mounts.isEmpty() ? "-" : String.join(", ", mounts))

@@ -2,9 +2,9 @@ package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.attach.AttachedArray;
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -36,7 +36,7 @@ public final class DetachCommand extends Subcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     AttachedArray.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
-    var boot = new SystemdMountConfig(HostSystem.local(), array(name));
+    var boot = new SystemdMountConfig(HostFilesAndPrograms.local(), array(name));
     boolean removesUnits = forget && boot.exists();
     Optional<AttachedArray> attached = AttachedArray.find(name);
     if (attached.isPresent()) {
@@ -55,7 +55,7 @@ public final class DetachCommand extends Subcommand {
           name);
     }
     console.print(
-        Report.builder()
+        CommandOutputReport.builder()
             .data("name", name)
             .data("detached", true)
             .line(name + ": detached")

@@ -9,8 +9,8 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Topology;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.time.Duration;
@@ -66,8 +66,8 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
           ExitCode.FAILED,
           "the node serves no arrays over NBD; start it with --nbd, or name another node's address with --nbd");
     }
-    Optional<Topology> topology = topology(node, array);
-    boolean tls = topology.filter(Topology::requiresTls).isPresent();
+    Optional<KnownServerAddresses> topology = topology(node, array);
+    boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();
     List<NbdUri> nodes = new ArrayList<>();
     own.forEach(address ->
         nodes.add(new NbdUri(tls, uri(address, array).address(), array, Optional.empty())));
@@ -75,14 +75,15 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
     topology
         .filter(known -> known.sharedArrays().contains(array))
         .ifPresent(known -> known.peers().forEach(peer -> nodes.add(uri(peer, array))));
-    return new NodeDiscovery(nodes, topology.map(Topology::clientTls).orElse(NbdClientTls.DEFAULT));
+    return new NodeDiscovery(
+        nodes, topology.map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT));
   }
 
   /**
    * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
    * release, or if the node is out of its cluster and the array is not clustered.
    */
-  private static Optional<Topology> topology(NodeClient node, String array)
+  private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {
     try {
       return Optional.of(node.ask(new NodeRequest.Discover()));

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.Iterables;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
@@ -27,7 +27,7 @@ import java.util.regex.Pattern;
  * directory while the array is not mounted. Unlike an automount, an immutable directory needs no
  * kernel module.
  */
-record SystemdMountConfig(HostSystem host, String array) {
+record SystemdMountConfig(HostFilesAndPrograms host, String array) {
   private static final String UNITS = "/etc/systemd/system/";
 
   /** The files to install, by path, and the mount point. */

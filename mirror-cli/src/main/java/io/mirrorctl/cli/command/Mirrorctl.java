@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
@@ -124,7 +124,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
         // The log level must be set before the first logger is created.
         System.setProperty("mirrorctl.log", "debug");
       }
-      GroupCommand.propagateSocket(parsed);
+      NodeRequestCommandGroup.propagateSocket(parsed);
       return new CommandLine.RunLast().execute(parsed);
     });
     return commandLine;

@@ -11,7 +11,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ZooKeeperLocation;
-import io.mirrorctl.node.daemon.inventory.VersionedJson;
+import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -63,7 +63,7 @@ record ClusterDefinition(
   static ClusterDefinition read(Path file) throws CommandException {
     try {
       var cluster =
-          VersionedJson.decode(
+          VersionedJsonCodec.decode(
               new String(SizeLimitedFileIo.read(file), UTF_8), ClusterDefinition.class);
       var _ = cluster.authority().certificate();
       return cluster;

@@ -6,7 +6,7 @@ import com.google.common.base.Splitter;
 import com.google.common.collect.Iterables;
 import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -39,13 +39,17 @@ final class Installer {
    */
   record Step(String action, String target) {}
 
-  private final HostSystem host;
+  private final HostFilesAndPrograms host;
   private final Optional<SetupState> previous;
   private final Map<String, String> generated;
   private final boolean dryRun;
   private final Consumer<Step> steps;
 
-  Installer(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
+  Installer(
+      HostFilesAndPrograms host,
+      Optional<SetupState> previous,
+      boolean dryRun,
+      Consumer<Step> steps) {
     this.host = host;
     this.previous = previous;
     this.generated = previous.map(SetupState::files).orElse(Map.of());
@@ -58,9 +62,9 @@ final class Installer {
    *
    * @param waitForNode whether the node can become ready now, which requires a ZooKeeper majority
    */
-  void install(HostSettings settings, boolean waitForNode) throws IOException {
+  void install(HostSetupSettings settings, boolean waitForNode) throws IOException {
     checkNoOtherNode();
-    var wanted = new ConfigurationFiles(settings);
+    var wanted = new HostConfigFileGenerator(settings);
     Map<String, String> writes = new LinkedHashMap<>();
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
@@ -85,7 +89,9 @@ final class Installer {
     }
     for (String unit : wanted.units()) {
       activate(
-          unit, restarts.remove(unit), waitForNode || !unit.equals(ConfigurationFiles.NODE_UNIT));
+          unit,
+          restarts.remove(unit),
+          waitForNode || !unit.equals(HostConfigFileGenerator.NODE_UNIT));
       if (!dryRun) {
         new SetupState(settings, wanted.files(), wanted.units(), List.copyOf(restarts)).save(host);
       }
@@ -96,7 +102,7 @@ final class Installer {
   void uninstall() throws IOException {
     removeExcept(List.of(), Set.of());
     if (!dryRun) {
-      SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
+      SizeLimitedFileIo.delete(host.path(HostFilesAndPrograms.SETUP_STATE));
     }
   }
 
@@ -116,7 +122,8 @@ final class Installer {
     }
   }
 
-  private boolean needsWrite(String file, String text, HostSettings settings) throws IOException {
+  private boolean needsWrite(String file, String text, HostSetupSettings settings)
+      throws IOException {
     Optional<String> current = host.read(file);
     if (current.isEmpty()) {
       return true;
@@ -142,7 +149,7 @@ final class Installer {
    * Returns whether the file is a copy of the cluster file that setup may overwrite. The operator
    * may have copied the file for {@code --join} directly to its final location.
    */
-  private boolean isCopyOfClusterFile(String file, HostSettings settings) throws IOException {
+  private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
     if (cluster.isEmpty()) {
       return false;
@@ -206,7 +213,7 @@ final class Installer {
     Map<String, Optional<String>> replaced = new HashMap<>();
     try {
       if (previous.isEmpty()) {
-        replaced.put(HostSystem.SETUP_STATE, Optional.empty());
+        replaced.put(HostFilesAndPrograms.SETUP_STATE, Optional.empty());
         state.save(host); // After a crash, the next run must reuse the generated keys.
       }
       for (Map.Entry<String, String> file : files.entrySet()) {

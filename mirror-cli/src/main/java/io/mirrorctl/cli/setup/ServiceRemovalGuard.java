@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.setup;
 
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -16,7 +16,7 @@ import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** A guard that refuses to remove services on which an array or a mount depends. */
-record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node) {
+record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeClient node) {
   void checkNoAttachments() throws IOException {
     Optional<String> attached =
         first("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
@@ -44,13 +44,13 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
   }
 
   /** Checks that no array of the cluster has one of these disks as a working member. */
-  void checkUnused(HostSettings settings, List<HostSettings.Export> disks)
+  void checkUnused(HostSetupSettings settings, List<HostSetupSettings.Export> disks)
       throws IOException, InterruptedException {
     if (disks.isEmpty()) {
       return;
     }
     // A node that still waits for ZooKeeper would never reply.
-    if (!host.succeeds("systemctl", "is-active", ConfigurationFiles.NODE_UNIT)) {
+    if (!host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
       checkUnreachable(settings, disks);
       return;
     }
@@ -71,10 +71,10 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
    * Checks that no other node can be using the disks. This check applies when the local node is not
    * running and so cannot report which disks are in use.
    */
-  private void checkUnreachable(HostSettings settings, List<HostSettings.Export> disks)
+  private void checkUnreachable(HostSetupSettings settings, List<HostSetupSettings.Export> disks)
       throws CommandException {
     ClusterHost self = settings.self();
-    for (HostSettings.Export disk : disks) {
+    for (HostSetupSettings.Export disk : disks) {
       for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
         if (!other.equals(self)
             && network.responds(self.address(), disk.port())
@@ -82,7 +82,8 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
           throw new CommandException(
               ExitCode.PROTECTED,
               "%1$s may be using %2$s:%3$s, which cannot be checked while the node of this host is not running; run systemctl start %4$s or, if no array needs the disk, systemctl stop mirrorctl-disk@%3$s"
-                  .formatted(other.name(), self.name(), disk.name(), ConfigurationFiles.NODE_UNIT));
+                  .formatted(
+                      other.name(), self.name(), disk.name(), HostConfigFileGenerator.NODE_UNIT));
         }
       }
     }

@@ -4,9 +4,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.node.answer.CommandException;
@@ -49,14 +49,14 @@ public final class SetupCommand extends Subcommand {
 
   @Mixin private DryRunOption dryRun;
 
-  private final HostSystem host;
+  private final HostFilesAndPrograms host;
   private final HostNetwork network;
 
   SetupCommand() {
-    this(HostSystem.local(), new HostNetwork.Sockets());
+    this(HostFilesAndPrograms.local(), new HostNetwork.Sockets());
   }
 
-  SetupCommand(HostSystem host, HostNetwork network) {
+  SetupCommand(HostFilesAndPrograms host, HostNetwork network) {
     this.host = host;
     this.network = network;
   }
@@ -83,12 +83,12 @@ public final class SetupCommand extends Subcommand {
                 steps.add(step);
                 if (console.isHumanReadable()) {
                   console.print(
-                      Report.builder()
+                      CommandOutputReport.builder()
                           .line("%-8s%s".formatted(step.action(), step.target()))
                           .build());
                 }
               });
-      Optional<HostSettings> previous = state.map(SetupState::settings);
+      Optional<HostSetupSettings> previous = state.map(SetupState::settings);
       summary = remove ? uninstall(previous, installer) : install(previous, installer);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
@@ -96,7 +96,7 @@ public final class SetupCommand extends Subcommand {
     boolean changed =
         steps.stream().anyMatch(step -> !List.of("keep", "run").contains(step.action()));
     var report =
-        Report.builder()
+        CommandOutputReport.builder()
             .data("dryRun", dryRun.isGiven())
             .data("changed", changed)
             .data(
@@ -117,7 +117,7 @@ public final class SetupCommand extends Subcommand {
     return new NodeClient(host.path("/run/mirrorctl/node.sock"));
   }
 
-  private List<String> uninstall(Optional<HostSettings> previous, Installer installer)
+  private List<String> uninstall(Optional<HostSetupSettings> previous, Installer installer)
       throws IOException, InterruptedException {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
@@ -136,11 +136,12 @@ public final class SetupCommand extends Subcommand {
         "The disks and the data in /var/lib/mirrorctl/ are unchanged.");
   }
 
-  private List<String> install(Optional<HostSettings> previous, Installer installer)
+  private List<String> install(Optional<HostSetupSettings> previous, Installer installer)
       throws IOException, InterruptedException {
-    HostSettings settings = new SetupPlanner(options, previous, network).plan(HostName.local());
+    HostSetupSettings settings =
+        new SetupPlanner(options, previous, network).plan(HostName.local());
     if (previous.isPresent()) {
-      List<HostSettings.Export> removed = new ArrayList<>(previous.get().disks());
+      List<HostSetupSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());
       new ServiceRemovalGuard(host, network, node()).checkUnused(previous.get(), removed);
     } else if (isNodeRunning()) {
@@ -161,7 +162,7 @@ public final class SetupCommand extends Subcommand {
     }
   }
 
-  private boolean hasMajority(HostSettings settings) {
+  private boolean hasMajority(HostSetupSettings settings) {
     List<ClusterHost> voters = settings.cluster().map(ClusterDefinition::voters).orElse(List.of());
     return voters.isEmpty()
         || voters.stream()
@@ -173,7 +174,7 @@ public final class SetupCommand extends Subcommand {
   }
 
   private List<String> summary(
-      HostSettings settings, Optional<HostSettings> previous, boolean majority) {
+      HostSetupSettings settings, Optional<HostSetupSettings> previous, boolean majority) {
     List<String> lines = new ArrayList<>();
     if (!host.runsSystemd()) {
       lines.add(
@@ -191,7 +192,7 @@ public final class SetupCommand extends Subcommand {
             lines.add(
                 "The disk %s is exported as %s:%s."
                     .formatted(disk.path(), settings.name(), disk.name())));
-    Optional<ClusterDefinition> before = previous.flatMap(HostSettings::cluster);
+    Optional<ClusterDefinition> before = previous.flatMap(HostSetupSettings::cluster);
     if (options.cluster.isPresent() && before.isEmpty()) {
       lines.add(
           "Copy the secret file %s to each other host, and run there, with --disk for each of its disks:"

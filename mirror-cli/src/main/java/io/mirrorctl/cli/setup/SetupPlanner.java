@@ -8,9 +8,9 @@ import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -26,8 +26,9 @@ import java.util.Set;
  *
  * @param previous the settings of the last run
  */
-record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostNetwork network) {
-  HostSettings plan(String hostName) throws IOException {
+record SetupPlanner(
+    SetupOptions options, Optional<HostSetupSettings> previous, HostNetwork network) {
+  HostSetupSettings plan(String hostName) throws IOException {
     checkArgument(
         options.cluster.isEmpty() || options.join.isEmpty(),
         "use --cluster on the first host and --join on the others, but not both");
@@ -43,29 +44,30 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
               && options.zookeeper.isEmpty(),
           "this host is not in a cluster; add --cluster NAME or --join FILE");
       return previous.orElse(
-          new HostSettings(
+          new HostSetupSettings(
               hostName.isEmpty() ? "node" : hostName, Optional.empty(), "", false, List.of()));
     }
     ClusterDefinition cluster = known.isPresent() ? update(known.get()) : create();
     ClusterHost self = findSelf(cluster);
-    boolean witness = options.witness || previous.filter(HostSettings::witness).isPresent();
-    List<HostSettings.Export> disks = disks(self);
+    boolean witness = options.witness || previous.filter(HostSetupSettings::witness).isPresent();
+    List<HostSetupSettings.Export> disks = disks(self);
     checkArgument(
         !witness || (self.votes() && disks.isEmpty()),
         "a witness must be one of the three ZooKeeper hosts, and cannot export disks");
     checkArgument(
         previous.isEmpty() || previous.get().witness() == witness,
         "this host runs a node; to make it a witness, first run mirrorctl setup --remove");
-    String identity = previous.map(HostSettings::identity).orElse("");
+    String identity = previous.map(HostSetupSettings::identity).orElse("");
     var settings =
-        new HostSettings(
+        new HostSetupSettings(
             self.name(),
             Optional.of(cluster),
             identity.isEmpty() ? cluster.authority().issue(self) : identity,
             witness,
             disks);
     for (int port :
-        Sets.difference(settings.ports(), previous.map(HostSettings::ports).orElse(Set.of()))) {
+        Sets.difference(
+            settings.ports(), previous.map(HostSetupSettings::ports).orElse(Set.of()))) {
       if (!network.isFree(self.address(), port)) {
         throw new CommandException(
             ExitCode.FAILED,
@@ -81,7 +83,7 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
    * with {@code --join}.
    */
   private Optional<ClusterDefinition> knownCluster() throws IOException {
-    Optional<ClusterDefinition> own = previous.flatMap(HostSettings::cluster);
+    Optional<ClusterDefinition> own = previous.flatMap(HostSetupSettings::cluster);
     if (options.join.isEmpty()) {
       return own;
     }
@@ -210,9 +212,9 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
     return self;
   }
 
-  private List<HostSettings.Export> disks(ClusterHost self) throws IOException {
-    List<HostSettings.Export> disks =
-        new ArrayList<>(previous.map(HostSettings::disks).orElse(List.of()));
+  private List<HostSetupSettings.Export> disks(ClusterHost self) throws IOException {
+    List<HostSetupSettings.Export> disks =
+        new ArrayList<>(previous.map(HostSetupSettings::disks).orElse(List.of()));
     int port =
         disks.stream().mapToInt(disk -> disk.port() + 1).max().orElse(ClusterHost.FIRST_DISK_PORT);
     for (String name : options.removedDisks) {
@@ -223,7 +225,7 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
           found,
           "this host exports no disk %s; its disks are %s",
           name,
-          disks.stream().map(HostSettings.Export::name).toList());
+          disks.stream().map(HostSetupSettings.Export::name).toList());
     }
     for (Path typed : options.disks) {
       Path path = typed.toAbsolutePath().normalize();
@@ -235,14 +237,17 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
         port++;
       }
       disks.add(
-          new HostSettings.Export(
-              freeName(path, disks), DeviceNames.HOST.best(path.toString()), port++));
+          new HostSetupSettings.Export(
+              freeName(path, disks),
+              PersistentDeviceNameResolver.HOST.best(path.toString()),
+              port++));
     }
     return disks;
   }
 
-  private static boolean isExported(Path path, List<HostSettings.Export> disks) throws IOException {
-    for (HostSettings.Export disk : disks) {
+  private static boolean isExported(Path path, List<HostSetupSettings.Export> disks)
+      throws IOException {
+    for (HostSetupSettings.Export disk : disks) {
       Path exported = Path.of(disk.path());
       if (Files.exists(exported) && Files.isSameFile(exported, path)) {
         return true;
@@ -251,9 +256,9 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, HostN
     return false;
   }
 
-  private static String freeName(Path path, List<HostSettings.Export> disks) {
+  private static String freeName(Path path, List<HostSetupSettings.Export> disks) {
     String base = path.getFileName().toString().replaceAll("[^\\w.-]", "_");
-    List<String> taken = disks.stream().map(HostSettings.Export::name).toList();
+    List<String> taken = disks.stream().map(HostSetupSettings.Export::name).toList();
     String name = base;
     for (int suffix = 2; taken.contains(name); suffix++) {
       name = base + "-" + suffix;

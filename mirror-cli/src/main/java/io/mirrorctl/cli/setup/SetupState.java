@@ -3,8 +3,8 @@ package io.mirrorctl.cli.setup;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.cli.host.HostSystem;
-import io.mirrorctl.node.daemon.inventory.VersionedJson;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
@@ -18,7 +18,7 @@ import java.util.Optional;
  * @param pendingRestarts the units that have not been restarted since their files changed
  */
 record SetupState(
-    HostSettings settings,
+    HostSetupSettings settings,
     Map<String, String> files,
     List<String> units,
     List<String> pendingRestarts) {
@@ -29,24 +29,24 @@ record SetupState(
     pendingRestarts = List.copyOf(pendingRestarts);
   }
 
-  static Optional<SetupState> load(HostSystem host) throws IOException {
-    Optional<String> text = host.read(HostSystem.SETUP_STATE);
+  static Optional<SetupState> load(HostFilesAndPrograms host) throws IOException {
+    Optional<String> text = host.read(HostFilesAndPrograms.SETUP_STATE);
     try {
       return text.isEmpty()
           ? Optional.empty()
-          : Optional.of(VersionedJson.decode(text.get(), SetupState.class));
+          : Optional.of(VersionedJsonCodec.decode(text.get(), SetupState.class));
     } catch (IOException e) {
       throw new IOException(
           "cannot read %s: %s; restore it from a backup, or edit the files in /etc/mirrorctl/ manually"
-              .formatted(HostSystem.SETUP_STATE, e.getMessage()),
+              .formatted(HostFilesAndPrograms.SETUP_STATE, e.getMessage()),
           e);
     }
   }
 
-  void save(HostSystem host) throws IOException {
-    String text = VersionedJson.encode(this);
-    if (!host.read(HostSystem.SETUP_STATE).equals(Optional.of(text))) {
-      host.write(HostSystem.SETUP_STATE, text);
+  void save(HostFilesAndPrograms host) throws IOException {
+    String text = VersionedJsonCodec.encode(this);
+    if (!host.read(HostFilesAndPrograms.SETUP_STATE).equals(Optional.of(text))) {
+      host.write(HostFilesAndPrograms.SETUP_STATE, text);
     }
   }
 }

@@ -2,9 +2,9 @@
  * The {@code setup} command, which writes ordinary configuration files and enables ordinary systemd
  * units.
  *
- * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSettings}.
- * {@code ConfigurationFiles} renders those settings as files, and {@code Installer} applies the
- * difference to the host.
+ * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSetupSettings}.
+ * {@code HostConfigFileGenerator} renders those settings as files, and {@code Installer} applies
+ * the difference to the host.
  *
  * <p>Not API: may change in any release.
  */

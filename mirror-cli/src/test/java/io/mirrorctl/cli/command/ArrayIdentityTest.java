@@ -12,7 +12,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -39,7 +39,7 @@ class ArrayIdentityTest {
   private static final int DATA_OFFSET = 0x80;
 
   @TempDir Path directory;
-  private Node node;
+  private NodeDaemon node;
 
   @AfterEach
   void stop() throws IOException {
@@ -86,7 +86,7 @@ class ArrayIdentityTest {
       node.close();
     }
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
                 .withArrays(typed)

@@ -15,7 +15,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -39,7 +39,7 @@ class AutomaticReAddCommandsTest {
   private Path a;
   private Path b;
   private Path hidden;
-  private Node node;
+  private NodeDaemon node;
 
   @BeforeEach
   void create() throws Exception {
@@ -65,7 +65,7 @@ class AutomaticReAddCommandsTest {
 
   private void start(boolean autoReAdd, ScanConfig scan) throws Exception {
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n")
                 .withSocket(directory.resolve("node.sock"))
                 .withScan(scan.withLast(directory.resolve("state/n.json")))
@@ -198,7 +198,7 @@ class AutomaticReAddCommandsTest {
     var wanted = new WantedArray("m", names, Optional.empty(), false, false, false);
     var scan = new ScanConfig(scanned.stream().map(Path::toString).toList(), List.of(wanted));
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of(CommandRig.cluster(zookeeper, "n"))
                 .withSocket(directory.resolve("node.sock"))
                 .withScan(scan.withLast(directory.resolve("state/n.json"))),

@@ -8,7 +8,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -23,9 +23,9 @@ public final class CommandRig implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(9);
 
   private final Path directory;
-  private final Node node;
+  private final NodeDaemon node;
 
-  private CommandRig(Path directory, Node node) {
+  private CommandRig(Path directory, NodeDaemon node) {
     this.directory = directory;
     this.node = node;
   }
@@ -56,7 +56,7 @@ public final class CommandRig implements AutoCloseable {
     Path own = directory.resolve(place);
     return new CommandRig(
         own,
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of(cluster)
                 .withSocket(own.resolve("node.sock"))
                 .withNbd(new Endpoint.Unix(own.resolve("nbd.sock")))
@@ -91,7 +91,7 @@ public final class CommandRig implements AutoCloseable {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("nbd.sock"));
   }
 
-  public Node node() {
+  public NodeDaemon node() {
     return node;
   }
 

@@ -28,7 +28,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -73,8 +73,8 @@ class HealthOracleTest {
   }
 
   private HealthRig start(NodeConfig config) throws Exception {
-    Node node =
-        Node.start(
+    NodeDaemon node =
+        NodeDaemon.start(
             config
                 .withSocket(directory.resolve(config.name()))
                 .withHttp(HttpAddress.parse(":0"))

@@ -9,7 +9,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
@@ -19,7 +19,7 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /** Observes a node's health as an operator does, and checks that all views agree. */
-record HealthRig(Node node, Path directory) {
+record HealthRig(NodeDaemon node, Path directory) {
   private static final Pattern SHELL_WORD = Pattern.compile("'([^']*)'|[^\\s'?&<>;]+");
 
   Cli.Run run(Object... arguments) {

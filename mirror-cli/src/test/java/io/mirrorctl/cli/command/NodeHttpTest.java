@@ -12,7 +12,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.net.http.HttpResponse;
 import java.nio.ByteBuffer;
@@ -28,8 +28,8 @@ class NodeHttpTest {
 
   @TempDir Path directory;
 
-  private Node node(List<Path> disks) throws Exception {
-    return Node.start(
+  private NodeDaemon node(List<Path> disks) throws Exception {
+    return NodeDaemon.start(
         NodeConfig.of("n1")
             .withSocket(directory.resolve("node.sock"))
             .withNbd(new Endpoint.Unix(directory.resolve("nbd.sock")))
@@ -38,14 +38,14 @@ class NodeHttpTest {
         Env.system());
   }
 
-  private static HttpResponse<String> get(Node node, String path) throws Exception {
+  private static HttpResponse<String> get(NodeDaemon node, String path) throws Exception {
     return Http.get(node.httpAddress().orElseThrow(), path);
   }
 
   @Test
   void aNodeIsReadyAsLongAsTheArraysOfItsCommandLineAreInUse() throws Exception {
     List<Path> disks = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
-    try (Node node = node(disks)) {
+    try (NodeDaemon node = node(disks)) {
       assertThat(node.readyLine()).endsWith(" http=" + node.httpAddress().orElseThrow());
       assertThat(get(node, "/ready").body()).isEqualTo("ready\n");
 
@@ -71,7 +71,7 @@ class NodeHttpTest {
   @Test
   void requestsOfClientsAndDisksAreCounted() throws Exception {
     List<Path> disks = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
-    try (Node node = node(disks)) {
+    try (NodeDaemon node = node(disks)) {
       try (NbdDevice client = client()) {
         client.write(IN_DATA, ByteBuffer.allocate(8192), WriteOption.NONE);
         client.read(IN_DATA, ByteBuffer.allocate(4096));
@@ -99,7 +99,7 @@ class NodeHttpTest {
 
   @Test
   void chunksAreDirtyWhileTheyAreWritten() throws Exception {
-    try (Node node = node(CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b"));
+    try (NodeDaemon node = node(CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b"));
         NbdDevice client = client()) {
       Awaitility.await()
           .until(() -> {

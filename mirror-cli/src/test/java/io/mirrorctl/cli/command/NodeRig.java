@@ -9,7 +9,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
@@ -25,9 +25,9 @@ public final class NodeRig implements AutoCloseable {
   public static final long CHUNK_BYTES = 64 << 10;
 
   private final Path directory;
-  private final Node node;
+  private final NodeDaemon node;
 
-  private NodeRig(Path directory, Node node) {
+  private NodeRig(Path directory, NodeDaemon node) {
     this.directory = directory;
     this.node = node;
   }
@@ -36,7 +36,7 @@ public final class NodeRig implements AutoCloseable {
     Path socket = directory.resolve("node.sock");
     return new NodeRig(
         directory,
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(socket)
                 .withNbd(new Endpoint.Unix(directory.resolve("nbd.sock")))
@@ -93,7 +93,7 @@ public final class NodeRig implements AutoCloseable {
     return Cli.at(socket(), arguments);
   }
 
-  public Node node() {
+  public NodeDaemon node() {
     return node;
   }
 

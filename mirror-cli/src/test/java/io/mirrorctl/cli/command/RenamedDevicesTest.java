@@ -14,7 +14,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -37,7 +37,7 @@ class RenamedDevicesTest {
 
   @TempDir Path directory;
   private final Map<String, LoopDevice> devices = new LinkedHashMap<>();
-  private Node node;
+  private NodeDaemon node;
 
   @AfterEach
   void stop() throws IOException {
@@ -104,7 +104,7 @@ class RenamedDevicesTest {
 
   private void start(ScanConfig scan, NodeRequest.Assemble... typed) throws Exception {
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
                 .withArrays(typed)

@@ -10,7 +10,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -27,7 +27,7 @@ import tools.jackson.databind.JsonNode;
 
 class ScanTest {
   @TempDir Path directory;
-  private Node node;
+  private NodeDaemon node;
 
   @AfterEach
   void stop() throws IOException {
@@ -52,7 +52,7 @@ class ScanTest {
   private void start(Env env, List<String> disks, WantedArray... wanted)
       throws IOException, InterruptedException {
     node =
-        Node.start(
+        NodeDaemon.start(
             NodeConfig.of("n1")
                 .withSocket(directory.resolve("node.sock"))
                 .withScan(new ScanConfig(disks, List.of(wanted))),

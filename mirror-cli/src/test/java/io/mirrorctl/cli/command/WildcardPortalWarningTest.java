@@ -11,7 +11,7 @@ import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.Closeable;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -27,9 +27,10 @@ import org.junit.jupiter.api.io.TempDir;
 class WildcardPortalWarningTest {
   @TempDir private Path directory;
 
-  private Node start(EmbeddedZooKeeper zookeeper, String name, String address) throws Exception {
+  private NodeDaemon start(EmbeddedZooKeeper zookeeper, String name, String address)
+      throws Exception {
     var portal = new Endpoint.Tcp(address, 0);
-    return Node.start(
+    return NodeDaemon.start(
         NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
             .withSocket(directory.resolve(name + ".sock"))
             .withTargets(new TargetConfig(List.of(portal), Optional.empty(), List.of()))
@@ -37,7 +38,7 @@ class WildcardPortalWarningTest {
         Env.system());
   }
 
-  private static double gauge(Node node) throws Exception {
+  private static double gauge(NodeDaemon node) throws Exception {
     return Http.value(
         Http.get(node.httpAddress().orElseThrow(), "/metrics").body(),
         "mirrorctl_cluster_heads_without_address{cluster=\"c\"}");
@@ -49,11 +50,11 @@ class WildcardPortalWarningTest {
     Thread monitor;
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        Node one = start(zookeeper, "n1", "127.0.0.1")) {
+        NodeDaemon one = start(zookeeper, "n1", "127.0.0.1")) {
       Path socket = one.socket().orElseThrow();
       var events = new LinkedBlockingQueue<String>();
       Closeable _ = one.listen(event -> events.add(event.event() + " " + event.node().orElse("")));
-      try (Node _ = start(zookeeper, "n2", "0.0.0.0")) {
+      try (NodeDaemon _ = start(zookeeper, "n2", "0.0.0.0")) {
         assertThat(gauge(one)).isZero();
 
         String target = "iqn.2026-01.com.example:shared";

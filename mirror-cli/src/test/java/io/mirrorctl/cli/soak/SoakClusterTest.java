@@ -3,7 +3,7 @@ package io.mirrorctl.cli.soak;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.process.ServerProcess;
+import io.mirrorctl.node.daemon.process.ChildServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -19,7 +19,7 @@ class SoakClusterTest {
   @Test
   void aNodeThatDoesNotStartAgainIsAViolation() throws IOException {
     var nameless =
-        new ServerProcess(List.of(), List.of("node"), directory.resolve("log"), directory);
+        new ChildServerProcess(List.of(), List.of("node"), directory.resolve("log"), directory);
     nameless.kill();
     try (var cluster = new SoakCluster(directory, Env.system())) {
       assertThatThrownBy(() -> cluster.restart(nameless))

@@ -53,12 +53,12 @@ public record Console(
   }
 
   /** Prints one report. */
-  public void print(Report report) {
+  public void print(CommandOutputReport report) {
     print(List.of(report));
   }
 
   /** Prints reports. In JSON, one report is an object and several are an array. */
-  public void print(List<Report> reports) {
+  public void print(List<CommandOutputReport> reports) {
     out.print(
         colours && isHumanReadable() ? TextRenderer.render(reports, true) : format.render(reports));
     out.flush();
@@ -86,13 +86,13 @@ public record Console(
    * Returns a progress display for a long operation. The caller must close the display when the
    * operation ends.
    */
-  public Progress progress(Env env) {
-    return new Progress(err, terminal, env.ticker());
+  public ConsoleProgressBar progress(Env env) {
+    return new ConsoleProgressBar(err, terminal, env.ticker());
   }
 
   /** Returns a progress display for work that is measured in bytes. */
-  public ByteProgress progress(String task, long totalBytes, Env env) {
-    return new ByteProgress(progress(env), task, totalBytes, env.ticker());
+  public ByteProgressDisplay progress(String task, long totalBytes, Env env) {
+    return new ByteProgressDisplay(progress(env), task, totalBytes, env.ticker());
   }
 
   /** Prints a note, which is not part of the result, on standard error. */

@@ -18,7 +18,7 @@ final class ExportRenderer {
 
   private ExportRenderer() {}
 
-  static String render(List<Report> reports) {
+  static String render(List<CommandOutputReport> reports) {
     var renderer = new ExportRenderer();
     if (reports.size() == 1) {
       renderer.print("MD", reports.getFirst());
@@ -28,23 +28,23 @@ final class ExportRenderer {
     return renderer.out.toString();
   }
 
-  private void printAll(String prefix, List<Report> reports) {
+  private void printAll(String prefix, List<CommandOutputReport> reports) {
     for (int i = 0; i < reports.size(); i++) {
       print(prefix + "_" + i, reports.get(i));
     }
   }
 
-  private void print(String prefix, Report report) {
-    for (Report.Part part : report.parts()) {
+  private void print(String prefix, CommandOutputReport report) {
+    for (CommandOutputReport.Part part : report.parts()) {
       if (part.key().isEmpty()) {
         continue;
       }
       String name = prefix + "_" + variable(part.key());
       switch (part) {
-        case Report.Field field -> value(name, field.value());
-        case Report.Group group -> print(name, group.report());
-        case Report.Items items -> printAll(name, items.reports());
-        case Report.Line _ -> {}
+        case CommandOutputReport.Field field -> value(name, field.value());
+        case CommandOutputReport.Group group -> print(name, group.report());
+        case CommandOutputReport.Items items -> printAll(name, items.reports());
+        case CommandOutputReport.Line _ -> {}
       }
     }
   }

@@ -13,15 +13,15 @@ final class JsonRenderer {
 
   private JsonRenderer() {}
 
-  static String render(List<Report> reports) {
+  static String render(List<CommandOutputReport> reports) {
     JsonNode node = reports.size() == 1 ? object(reports.getFirst()) : array(reports);
     return JsonMapper.shared().writerWithDefaultPrettyPrinter().writeValueAsString(node) + "\n";
   }
 
   /** Converts a report to a JSON object. */
-  private static ObjectNode object(Report report) {
+  private static ObjectNode object(CommandOutputReport report) {
     ObjectNode node = NODES.objectNode();
-    for (Report.Part part : report.parts()) {
+    for (CommandOutputReport.Part part : report.parts()) {
       if (!part.key().isEmpty()) {
         node.set(part.key(), value(part));
       }
@@ -29,18 +29,18 @@ final class JsonRenderer {
     return node;
   }
 
-  private static ArrayNode array(List<Report> reports) {
+  private static ArrayNode array(List<CommandOutputReport> reports) {
     ArrayNode array = NODES.arrayNode();
     reports.forEach(report -> array.add(object(report)));
     return array;
   }
 
-  private static JsonNode value(Report.Part part) {
+  private static JsonNode value(CommandOutputReport.Part part) {
     return switch (part) {
-      case Report.Field field -> value(field.value());
-      case Report.Group group -> object(group.report());
-      case Report.Items items -> array(items.reports());
-      case Report.Line _ -> NODES.nullNode();
+      case CommandOutputReport.Field field -> value(field.value());
+      case CommandOutputReport.Group group -> object(group.report());
+      case CommandOutputReport.Items items -> array(items.reports());
+      case CommandOutputReport.Line _ -> NODES.nullNode();
     };
   }
 

@@ -12,7 +12,7 @@ public enum ReportFormat {
   EXPORT;
 
   /** Returns the text of the reports, which ends with a line break unless it is empty. */
-  public String render(List<Report> reports) {
+  public String render(List<CommandOutputReport> reports) {
     return switch (this) {
       case TEXT -> TextRenderer.render(reports, false);
       case JSON -> JsonRenderer.render(reports);

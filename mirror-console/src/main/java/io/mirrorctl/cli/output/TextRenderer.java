@@ -20,7 +20,7 @@ final class TextRenderer {
     this.colours = colours;
   }
 
-  static String render(List<Report> reports, boolean colours) {
+  static String render(List<CommandOutputReport> reports, boolean colours) {
     var renderer = new TextRenderer(colours);
     renderer.below(reports, "");
     return renderer.out.toString();
@@ -29,9 +29,9 @@ final class TextRenderer {
   /**
    * Prints reports one below the other, separated by a blank line unless both have only one line.
    */
-  private void below(List<Report> reports, String indent) {
+  private void below(List<CommandOutputReport> reports, String indent) {
     long linesBefore = 0;
-    for (Report report : reports) {
+    for (CommandOutputReport report : reports) {
       var renderer = new TextRenderer(colours);
       renderer.print(report, indent);
       long lines = renderer.out.chars().filter(c -> c == '\n').count();
@@ -43,29 +43,29 @@ final class TextRenderer {
     }
   }
 
-  private void print(Report report, String indent) {
+  private void print(CommandOutputReport report, String indent) {
     int width = 0;
-    for (Report.Part part : report.parts()) {
-      if (part instanceof Report.Field field) {
+    for (CommandOutputReport.Part part : report.parts()) {
+      if (part instanceof CommandOutputReport.Field field) {
         width = Math.max(width, field.label().length());
       }
     }
-    for (Report.Part part : report.parts()) {
+    for (CommandOutputReport.Part part : report.parts()) {
       switch (part) {
-        case Report.Field field -> {
+        case CommandOutputReport.Field field -> {
           if (!field.label().isEmpty()) {
             String pad = " ".repeat(width - field.label().length());
             line(indent, pad + field.label() + " : " + field.text());
           }
         }
-        case Report.Line text -> line(indent, text.text(), text.tone());
-        case Report.Group group -> {
+        case CommandOutputReport.Line text -> line(indent, text.text(), text.tone());
+        case CommandOutputReport.Group group -> {
           if (!group.title().isEmpty()) {
             line(indent, group.title());
             print(group.report(), indent + INDENT);
           }
         }
-        case Report.Items items -> {
+        case CommandOutputReport.Items items -> {
           if (items.table()) {
             table(items.reports(), indent);
           } else {
@@ -76,17 +76,20 @@ final class TextRenderer {
     }
   }
 
-  private void table(List<Report> rows, String indent) {
+  private void table(List<CommandOutputReport> rows, String indent) {
     List<List<String>> lines = new ArrayList<>();
-    for (Report row : rows) {
+    for (CommandOutputReport row : rows) {
       if (visible(row).isEmpty()) {
         continue;
       }
       if (lines.isEmpty()) {
-        lines.add(visible(row).stream().map(Report.Field::label).toList());
+        lines.add(visible(row).stream().map(CommandOutputReport.Field::label).toList());
       }
       lines.add(
-          visible(row).stream().map(Report.Field::text).map(TerminalTextEscaper::of).toList());
+          visible(row).stream()
+              .map(CommandOutputReport.Field::text)
+              .map(TerminalTextEscaper::of)
+              .toList());
     }
     for (List<String> cells : lines) {
       var text = new StringBuilder();
@@ -101,10 +104,10 @@ final class TextRenderer {
     }
   }
 
-  private static List<Report.Field> visible(Report row) {
+  private static List<CommandOutputReport.Field> visible(CommandOutputReport row) {
     return row.parts().stream()
-        .filter(Report.Field.class::isInstance)
-        .map(Report.Field.class::cast)
+        .filter(CommandOutputReport.Field.class::isInstance)
+        .map(CommandOutputReport.Field.class::cast)
         .filter(field -> !field.label().isEmpty())
         .toList();
   }

@@ -7,24 +7,30 @@ import java.util.Map;
 import org.junit.jupiter.api.Test;
 
 class ReportFormatTest {
-  private static final Report REPORT =
-      Report.builder()
+  private static final CommandOutputReport REPORT =
+      CommandOutputReport.builder()
           .line("array vol0")
           .field("sizeBytes", "Size", 1024L, "1 KiB")
           .field("clean", "Is it clean", true)
           .data("ranges", List.of(List.of(1L, 2L), List.of(5L, 5L)))
           .text("Hint", "for people")
-          .group("bitmap", "Bitmap", Report.builder().field("kind", "Kind", "internal").build())
+          .group(
+              "bitmap",
+              "Bitmap",
+              CommandOutputReport.builder().field("kind", "Kind", "internal").build())
           .table("members", List.of(member(0, "/dev/a"), member(10, "/dev/b\u0007c")))
           .field("sync", "Sync", null)
           .build();
 
-  private static Report line(String text) {
-    return Report.builder().line(text).build();
+  private static CommandOutputReport line(String text) {
+    return CommandOutputReport.builder().line(text).build();
   }
 
-  private static Report member(int index, String path) {
-    return Report.builder().field("index", "Number", index).field("path", "Disk", path).build();
+  private static CommandOutputReport member(int index, String path) {
+    return CommandOutputReport.builder()
+        .field("index", "Number", index)
+        .field("path", "Disk", path)
+        .build();
   }
 
   @Test
@@ -82,7 +88,7 @@ class ReportFormatTest {
             MD_MEMBERS_1_PATH='/dev/b\\x07c'
             MD_SYNC=
             """);
-    var odd = Report.builder().data("name", "it's $(here)").build();
+    var odd = CommandOutputReport.builder().data("name", "it's $(here)").build();
     assertThat(ReportFormat.EXPORT.render(List.of(odd))).isEqualTo("MD_NAME='it'\\''s $(here)'\n");
   }
 
@@ -94,8 +100,11 @@ class ReportFormatTest {
 
   @Test
   void coloursEncloseALineAndItsContentCannotSetAColour() {
-    Report report =
-        Report.builder().line("m \033[32m : degraded", OutputSeverity.WARNING).line("n").build();
+    CommandOutputReport report =
+        CommandOutputReport.builder()
+            .line("m \033[32m : degraded", OutputSeverity.WARNING)
+            .line("n")
+            .build();
 
     assertThat(TextRenderer.render(List.of(report), true))
         .isEqualTo("\033[33mm \\x1b[32m : degraded\033[0m\nn\n");

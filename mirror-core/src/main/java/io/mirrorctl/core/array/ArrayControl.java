@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -92,7 +92,7 @@ public interface ArrayControl {
   boolean isBack(int number);
 
   /** Returns the sessions of a member that is on a disk server. May be called from any thread. */
-  Optional<LostSessionRecovery> sessions(int number);
+  Optional<DiskServerSessionRecovery> sessions(int number);
 
   /**
    * Returns whether requests are waiting for the member and the member is not responding. May be
@@ -228,5 +228,5 @@ public interface ArrayControl {
   void halt(String reason);
 
   /** Returns the handler of requests about checksums. */
-  ChecksumControl checksums();
+  PeerChecksumRequestHandler checksums();
 }

@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
@@ -227,7 +227,7 @@ public final class ArrayCreation {
             .addAll(request.spares())
             .build();
     for (BlockDevice disk : disks) {
-      DiskCompatibility.checkLogicalBlockSize(disk, request.logicalBlockSize());
+      DiskSizeCompatibilityChecker.checkLogicalBlockSize(disk, request.logicalBlockSize());
       checkEmpty(disk, request.force());
       InUseDiskGuard.check(disk, env);
     }

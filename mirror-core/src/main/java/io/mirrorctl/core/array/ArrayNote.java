@@ -2,13 +2,13 @@ package io.mirrorctl.core.array;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.array.internal.io.MemberWrite;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.block.DeviceException;
@@ -45,7 +45,7 @@ public final class ArrayNote {
 
   private final ArrayAccessMode access;
   private final UUID uuid;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
   private final MetadataAreas areas;
   private final DiskIdentityMonitor expected;
@@ -63,7 +63,7 @@ public final class ArrayNote {
   ArrayNote(
       ArrayAccessMode access,
       UUID uuid,
-      MemberChanges members,
+      MemberSetManager members,
       MemberWriteDispatcher writes,
       MetadataAreas areas,
       DiskIdentityMonitor expected,
@@ -216,7 +216,7 @@ public final class ArrayNote {
     writes
         .write(
             new SectorRange(0, 0),
-            MemberWrite.Durable.ITSELF,
+            MirroredWriteOperation.Durable.ITSELF,
             () -> {},
             leg -> {
               expected.check(leg);

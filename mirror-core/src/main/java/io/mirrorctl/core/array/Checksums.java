@@ -2,7 +2,7 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import java.io.IOException;
 import java.util.Optional;
 
@@ -44,7 +44,7 @@ public final class Checksums {
   }
 
   /** Returns the checksum work that must be done in the background. */
-  public ChecksumMaintenance work() {
+  public BackgroundChecksumUpdater work() {
     return checksums.work();
   }
 

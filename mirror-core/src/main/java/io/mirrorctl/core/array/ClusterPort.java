@@ -151,9 +151,9 @@ public interface ClusterPort {
   default void redo(RedoUse use) throws IOException {}
 
   /**
-   * Runs a change of the checksums once every node has {@linkplain ChecksumControl#prepareChange
-   * prepared} for it. Meanwhile no other node joins, leaves or changes the members, but {@code
-   * work} itself may change the members.
+   * Runs a change of the checksums once every node has {@linkplain
+   * PeerChecksumRequestHandler#prepareChange prepared} for it. Meanwhile no other node joins,
+   * leaves or changes the members, but {@code work} itself may change the members.
    *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
@@ -162,8 +162,8 @@ public interface ClusterPort {
   }
 
   /**
-   * Asks the node of a slot for its {@link ChecksumControl#writtenBlocks}. This method must be
-   * called within {@link #exclusively}.
+   * Asks the node of a slot for its {@link PeerChecksumRequestHandler#writtenBlocks}. This method
+   * must be called within {@link #exclusively}.
    *
    * @return empty if no node replies for that slot
    */

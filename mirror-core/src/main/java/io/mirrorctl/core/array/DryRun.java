@@ -1,13 +1,13 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
-import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.MemberIdentityCheck;
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
@@ -24,17 +24,17 @@ import java.util.Optional;
  */
 public final class DryRun {
   private final Members disks;
-  private final DiskPreparation preparation;
+  private final NewMemberDiskInitializer preparation;
   private final ReAddEligibility returns;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ArrayAccessMode access;
 
   DryRun(
       Members disks,
-      DiskPreparation preparation,
+      NewMemberDiskInitializer preparation,
       ReAddEligibility returns,
       ArrayAccessMode access,
-      MemberChanges members) {
+      MemberSetManager members) {
     this.disks = disks;
     this.preparation = preparation;
     this.returns = returns;

@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.DiskBeingAdded;
-import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.management.ReAddGuard;
@@ -14,13 +14,13 @@ import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.CommandLock;
-import io.mirrorctl.core.array.internal.membership.FailureJournal;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MemberIdentityCheck;
 import io.mirrorctl.core.block.BlockDevice;
@@ -31,9 +31,9 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.readd.DiskFailure;
-import io.mirrorctl.core.readd.DiskHistory;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskFailureHistory;
 import io.mirrorctl.core.readd.DiskId;
-import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
@@ -63,15 +63,15 @@ public final class Members {
   private final ArrayAccessMode access;
   private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final SyncThreadGate syncGate;
-  private final CommandLock commands;
+  private final ResyncThreadCoordinator syncGate;
+  private final AdminCommandLock commands;
   private final DiskWatchdog watch;
   private final DiskIdentityMonitor expected;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ClusterPort cluster;
   private final RemovedDiskIoTracker removed;
   private final ArrayControl control;
-  private final DiskPreparation preparation;
+  private final NewMemberDiskInitializer preparation;
   private final ReAddEligibility returns;
   private final ArrayResizer resizing;
   private final Env env;
@@ -79,17 +79,17 @@ public final class Members {
   Members(
       ArrayAccessMode access,
       MaxMemberSectorSize unit,
-      MemberChanges members,
+      MemberSetManager members,
       RangeLock ranges,
-      SyncThreadGate syncGate,
-      CommandLock commands,
+      ResyncThreadCoordinator syncGate,
+      AdminCommandLock commands,
       DiskWatchdog watch,
       DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
       RemovedDiskIoTracker removed,
       ArrayControl control,
-      DiskPreparation preparation,
+      NewMemberDiskInitializer preparation,
       ReAddEligibility returns,
       ArrayResizer resizing) {
     this.access = access;
@@ -127,7 +127,7 @@ public final class Members {
       if (leg.isPresent()) {
         fail(leg.get().member());
       }
-    } while (!cancelReAdd(id, FailureCause.OPERATOR));
+    } while (!cancelReAdd(id, DiskFailureCause.OPERATOR));
   }
 
   /**
@@ -136,9 +136,9 @@ public final class Members {
   DiskId identify(String disk) throws IOException {
     MemberSet set = members.current();
     if (set.first(member -> member.disk().equals(disk)).isEmpty()) {
-      for (DiskHistory entry : members.failures().read().disks().reverse()) {
+      for (DiskFailureHistory entry : members.failures().read().disks().reverse()) {
         if (entry.disk().name().equals(disk)
-            && entry.cause() != FailureCause.REMOVED
+            && entry.cause() != DiskFailureCause.REMOVED
             && !set.has(entry.disk().uuid())) {
           return entry.disk();
         }
@@ -152,8 +152,8 @@ public final class Members {
    *
    * @return false if the disk is in use, for example because a re-add was already in progress
    */
-  private boolean cancelReAdd(DiskId disk, FailureCause cause) throws IOException {
-    FailureJournal journal = members.failures();
+  private boolean cancelReAdd(DiskId disk, DiskFailureCause cause) throws IOException {
+    DiskFailureRecorder journal = members.failures();
     if (!journal.isOpen()) {
       return true;
     }
@@ -182,7 +182,7 @@ public final class Members {
     // again.
     watch.shortenTimeout();
     try {
-      member.failed(FailureCause.OPERATOR);
+      member.failed(DiskFailureCause.OPERATOR);
       members.change(failing);
       failed = true;
     } finally {
@@ -259,7 +259,7 @@ public final class Members {
   }
 
   /** The change that fails a member at an operator's request. */
-  private record Failing(Member member) implements MemberChanges.Step {
+  private record Failing(Member member) implements MemberSetManager.Step {
     static final String CAUSE = "failed by the operator";
 
     @Override
@@ -288,7 +288,7 @@ public final class Members {
       access.checkWritable();
       DiskId id = identify(disk);
       // A member that is in use is refused below.
-      boolean _ = cancelReAdd(id, FailureCause.REMOVED);
+      boolean _ = cancelReAdd(id, DiskFailureCause.REMOVED);
       Optional<MirrorLeg> leg = members.current().find(id.uuid());
       if (leg.isPresent()) {
         detach(leg.get());
@@ -458,7 +458,7 @@ public final class Members {
    * writes and copies are blocked during the change, because the requests in flight use the smaller
    * size.
    */
-  private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
+  private void change(BlockDevice incoming, MemberSetManager.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
     if (sector <= unit.bytes()) {
       members.change(step);

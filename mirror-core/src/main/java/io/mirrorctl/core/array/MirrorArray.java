@@ -3,30 +3,30 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.assembly.Assembly;
+import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.MissingMembers;
+import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
+import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
-import io.mirrorctl.core.array.internal.atomic.RedoReplay;
-import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
 import io.mirrorctl.core.array.internal.integrity.ChecksumComponentsFactory;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
+import io.mirrorctl.core.array.internal.integrity.ChecksumResyncIoGuard;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
-import io.mirrorctl.core.array.internal.integrity.MemberImages;
-import io.mirrorctl.core.array.internal.integrity.ResyncConsistencyGuard;
+import io.mirrorctl.core.array.internal.integrity.HoleVerifyingExtentReader;
+import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.integrity.TransientCorruptionDetector;
-import io.mirrorctl.core.array.internal.integrity.VerifiedHoleReporter;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
-import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.AsyncArrayIoPath;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.BitmapTrackedWrite;
-import io.mirrorctl.core.array.internal.io.MemberWrite;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
@@ -34,12 +34,12 @@ import io.mirrorctl.core.array.internal.io.ReadRepair;
 import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
 import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
-import io.mirrorctl.core.array.internal.lifecycle.ArrayStart;
-import io.mirrorctl.core.array.internal.lifecycle.ArrayStop;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayShutdownMetadataWriter;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayStartupMetadataWriter;
 import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
-import io.mirrorctl.core.array.internal.management.DiskPreparation;
-import io.mirrorctl.core.array.internal.management.FailureRecordUpdater;
+import io.mirrorctl.core.array.internal.management.DiskFailureRecordUpdater;
+import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
@@ -49,19 +49,19 @@ import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.CommandLock;
 import io.mirrorctl.core.array.internal.membership.DiskServerShutdownHandler;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.membership.UnreachableDiskHandler;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MemberSetSwitcher;
+import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
 import io.mirrorctl.core.array.internal.metadata.MemberVerifier;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
@@ -96,10 +96,10 @@ import java.util.function.Supplier;
 public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
   final DiskWatchdog watch;
-  final MemberChanges members;
+  final MemberSetManager members;
   final UnresponsiveDiskPolicy silent;
-  final IoGate gate;
-  final SyncThreadGate syncGate;
+  final MemberIoQuiesceGate gate;
+  final ResyncThreadCoordinator syncGate;
   final RangeLock ranges = new RangeLock();
   final SuspendedWriteRanges suspended;
   final WriteIntentBitmap bitmap;
@@ -120,11 +120,11 @@ public final class MirrorArray implements Closeable {
   private final SectorAlignmentAdapter aligned;
   private final AsyncArrayIoPath started;
   private final AtomicWrites atomic;
-  private final RedoReplay replay;
+  private final AtomicWriteCrashRecovery replay;
   private final SyncWork sync;
   private final Scrubbing scrubbing;
   private final ArrayNote note;
-  private final ArrayStop stop;
+  private final ArrayShutdownMetadataWriter stop;
   private final ArrayLifecycle use;
   private final ArrayControl control;
   private final Members disks;
@@ -136,7 +136,7 @@ public final class MirrorArray implements Closeable {
    */
   private MirrorArray(
       String name,
-      Assembly assembly,
+      AssembledArrayState assembly,
       ArrayOptions requested,
       ClusterPort cluster,
       DiskWatchdog watch,
@@ -153,15 +153,17 @@ public final class MirrorArray implements Closeable {
     this.env = env;
 
     // The set of members, and the locks that guard it.
-    this.gate = new IoGate(env.ticker());
-    this.members = new MemberChanges(assembly.members(), gate, cluster, !options.readOnly(), env);
+    this.gate = new MemberIoQuiesceGate(env.ticker());
+    this.members =
+        new MemberSetManager(assembly.members(), gate, cluster, !options.readOnly(), env);
     this.suspended = new SuspendedWriteRanges(isShared, env.ticker());
-    this.syncGate = new SyncThreadGate(cluster);
+    this.syncGate = new ResyncThreadCoordinator(cluster);
     this.silent = new UnresponsiveDiskPolicy(members, gate, watch, cluster, env);
     this.writes =
-        new MemberWriteDispatcher(new MemberWrite.Context(members, gate, suspended, env), events);
-    var commands = new CommandLock();
-    var halt = new ArrayHalt(gate, suspended);
+        new MemberWriteDispatcher(
+            new MirroredWriteOperation.Context(members, gate, suspended, env), events);
+    var commands = new AdminCommandLock();
+    var halt = new ArrayIoHalter(gate, suspended);
 
     // The metadata on the members.
     boolean inMemory = kind == BitmapKind.NONE || options.readOnly();
@@ -180,7 +182,7 @@ public final class MirrorArray implements Closeable {
     members
         .commits()
         .writeBy(
-            new MemberSetSwitcher(
+            new MemberSetChangeApplier(
                 access,
                 kind,
                 members,
@@ -201,7 +203,7 @@ public final class MirrorArray implements Closeable {
     this.readers = new ReadMemberSelector(policy, members, ranges, bitmap);
     var repair =
         new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
-    var images = new MemberImages.Reader(members, gate, repair, env.io());
+    var images = new MemberRangeBuffers.Reader(members, gate, repair, env.io());
     this.checksums =
         new ArrayChecksums(
             access,
@@ -231,7 +233,7 @@ public final class MirrorArray implements Closeable {
     this.redo =
         new RedoAreaReservation(
             access, uuid, kind, members, ranges, bitmap, superblocks, cluster, data);
-    this.replay = new RedoReplay(redo, options, cluster, data);
+    this.replay = new AtomicWriteCrashRecovery(redo, options, cluster, data);
     this.atomic = new AtomicWrites(redo, name, ranges, halt, cluster, env, data);
 
     // Copying and comparing.
@@ -265,7 +267,7 @@ public final class MirrorArray implements Closeable {
     var removed = new RemovedDiskIoTracker();
     this.note = new ArrayNote(access, uuid, members, writes, areas, expected, cluster, env);
     this.stop =
-        new ArrayStop(
+        new ArrayShutdownMetadataWriter(
             access,
             kind,
             sectorSize,
@@ -297,7 +299,7 @@ public final class MirrorArray implements Closeable {
             assembly,
             checksums,
             replay,
-            new ArrayStart(
+            new ArrayStartupMetadataWriter(
                 kind, options, members, writes, bitmap, storage, superblocks, cluster, env),
             stop,
             note::seal,
@@ -323,12 +325,12 @@ public final class MirrorArray implements Closeable {
             env,
             removed,
             checksums,
-            new RedoTakeover(redo, ranges, suspended, data),
+            new DeadNodeAtomicWriteReplayer(redo, ranges, suspended, data),
             use);
 
     // Disk management.
     var preparation =
-        new DiskPreparation(
+        new NewMemberDiskInitializer(
             name,
             uuid,
             kind,
@@ -374,7 +376,7 @@ public final class MirrorArray implements Closeable {
                 checksums,
                 redo));
     var upkeep =
-        new FailureRecordUpdater(
+        new DiskFailureRecordUpdater(
             members,
             MissingMembers.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
             cluster.otherSlots().isEmpty(),
@@ -403,10 +405,10 @@ public final class MirrorArray implements Closeable {
     Supplier<Optional<ChecksumComponents>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
     var guard =
-        new ResyncConsistencyGuard(
+        new ChecksumResyncIoGuard(
             unshared, checksums.reconciler(), members, readers, ranges, bitmap);
     var misreads = new TransientCorruptionDetector(unshared, verifier, checksums.wrongData());
-    var extents = new VerifiedHoleReporter(members, gate, checksums::kept, cluster.isShared());
+    var extents = new HoleVerifyingExtentReader(members, gate, checksums::kept, cluster.isShared());
     var account =
         new BitmapTrackedWrite.Account(
             new AtomicLong(),
@@ -446,17 +448,17 @@ public final class MirrorArray implements Closeable {
     var watch = new DiskWatchdog(options.diskTimeout(), cluster.isShared(), env);
     List<MemberDevice> disks = devices.stream().map(watch::guard).toList();
     try {
-      Assembly assembly = Assembly.read(name, disks, options, cluster, watch);
+      AssembledArrayState assembly = AssembledArrayState.read(name, disks, options, cluster, watch);
       var array = new MirrorArray(name, assembly, options, cluster, watch, env);
       array.start(assembly);
       return array;
     } catch (IOException | RuntimeException | Error e) {
-      Assembly.closeAll(disks, e);
+      AssembledArrayState.closeAll(disks, e);
       throw e;
     }
   }
 
-  private void start(Assembly assembly) throws IOException {
+  private void start(AssembledArrayState assembly) throws IOException {
     assembly.leftOut().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
     for (MirrorLeg leg : members.current().legs()) {
       expected.add(leg.member());
@@ -757,7 +759,7 @@ public final class MirrorArray implements Closeable {
     } finally {
       if (!cluster
           .isShared()) { // A shared array needs no flush here, because it stores the causes of
-                         // failures before each member change.
+        // failures before each member change.
         members.failures().flush();
       }
     }

@@ -5,16 +5,16 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
-import io.mirrorctl.core.array.internal.integrity.MemberImages;
+import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
-import io.mirrorctl.core.array.internal.io.MemberWrite;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -45,8 +45,8 @@ public final class Scrubbing {
   private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
   private final MemberWriteDispatcher writes;
-  private final MemberChanges members;
-  private final MemberImages.Reader reader;
+  private final MemberSetManager members;
+  private final MemberRangeBuffers.Reader reader;
   private final ChecksumIoInterceptor requests;
   private final BadBlockRepair badBlocks;
   private final ReadBalancingStrategy policy;
@@ -56,11 +56,11 @@ public final class Scrubbing {
   Scrubbing(
       ReadBalancingStrategy policy,
       MaxMemberSectorSize unit,
-      MemberChanges members,
+      MemberSetManager members,
       RangeLock ranges,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      MemberImages.Reader reader,
+      MemberRangeBuffers.Reader reader,
       BadBlockRepair badBlocks,
       ArrayChecksums checksums,
       ChecksumIoInterceptor requests) {
@@ -224,7 +224,7 @@ public final class Scrubbing {
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
     ChecksumComponents kept = checksums.kept().orElse(null);
     BlockChecksums expected = kept == null ? BlockChecksums.EMPTY : kept.lookup().expected(range);
-    try (MemberImages copies = reader.read(range, !expected.contradictsZeroes())) {
+    try (MemberRangeBuffers copies = reader.read(range, !expected.contradictsZeroes())) {
       BlockChecksums common = kept == null ? BlockChecksums.EMPTY : copies.common();
       ChecksumVerifier.Evaluation evaluation =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
@@ -267,7 +267,8 @@ public final class Scrubbing {
    *
    * @param wrong the members that do not match their checksums, by block
    */
-  private List<Mismatch> compare(MemberImages copies, SortedMap<Long, List<MirrorLeg>> wrong) {
+  private List<Mismatch> compare(
+      MemberRangeBuffers copies, SortedMap<Long, List<MirrorLeg>> wrong) {
     List<Mismatch> found = new ArrayList<>();
     if (wrong.isEmpty() && copies.areEqual()) {
       return found;
@@ -340,7 +341,7 @@ public final class Scrubbing {
             }
           };
       writes
-          .write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers)
+          .write(range, MirroredWriteOperation.Durable.NOTHING, () -> {}, toOthers)
           .runUntilAcknowledgeable();
       note.run();
       everywhere = true;

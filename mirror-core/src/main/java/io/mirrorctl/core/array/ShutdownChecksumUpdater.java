@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.Closeable;
 import java.io.IOException;
@@ -30,13 +30,13 @@ final class ShutdownChecksumUpdater {
 
   private static final int RANGES_PER_WINDOW = 16;
 
-  private final ChecksumMaintenance work;
+  private final BackgroundChecksumUpdater work;
   private final Scrubbing scrubbing;
   private final ClusterPort cluster;
   private final Ticker ticker;
 
   ShutdownChecksumUpdater(
-      ChecksumMaintenance work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
+      BackgroundChecksumUpdater work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
     this.work = work;
     this.scrubbing = scrubbing;
     this.cluster = cluster;

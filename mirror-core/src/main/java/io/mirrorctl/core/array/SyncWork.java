@@ -4,9 +4,9 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.sync.RangeCopy;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
@@ -36,9 +36,9 @@ public final class SyncWork {
     RECOVERY
   }
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MaxMemberSectorSize unit;
-  private final SyncThreadGate syncGate;
+  private final ResyncThreadCoordinator syncGate;
   private final MemberWriteDispatcher writes;
   private final RangeCopy copy;
   private final BitmapSlotStorage storage;
@@ -48,8 +48,8 @@ public final class SyncWork {
 
   SyncWork(
       MaxMemberSectorSize unit,
-      MemberChanges members,
-      SyncThreadGate syncGate,
+      MemberSetManager members,
+      ResyncThreadCoordinator syncGate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,

@@ -25,14 +25,14 @@ import java.util.concurrent.locks.ReentrantLock;
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
   private final Condition room;
-  private final ChunkCounters counters;
+  private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
   private final SequentialWritePredictor ahead;
   private final Runnable asking = this::requestPageWrite;
 
   ChunkWriteTracker(
       ReentrantLock lock,
-      ChunkCounters counters,
+      BitmapChunkCounterTable counters,
       PersistedBitmapSlot slot,
       SequentialWritePredictor ahead) {
     this.lock = lock;
@@ -185,7 +185,7 @@ final class ChunkWriteTracker {
       return counters.begin(chunk);
     }
     slot.set(chunk);
-    counters.ensurePageOf(chunk).beginFirst(ChunkCounters.indexOf(chunk));
+    counters.ensurePageOf(chunk).beginFirst(BitmapChunkCounterTable.indexOf(chunk));
     return true;
   }
 
@@ -195,7 +195,7 @@ final class ChunkWriteTracker {
     for (long chunk = first; chunk <= last; chunk++) {
       ChunkCounterPage page = counters.pageOf(chunk);
       Invariant.check(page != null, "a write of chunk %d ended that never started", chunk);
-      madeRoom |= page.end(ChunkCounters.indexOf(chunk), needed);
+      madeRoom |= page.end(BitmapChunkCounterTable.indexOf(chunk), needed);
     }
     if (madeRoom) {
       lock.lock();

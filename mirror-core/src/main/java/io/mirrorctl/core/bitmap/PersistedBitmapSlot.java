@@ -4,7 +4,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -22,8 +22,8 @@ import java.util.function.UnaryOperator;
  *
  * <p>Threading: the caller must hold the bitmap's lock, unless a method says otherwise.
  */
-final class PersistedBitmapSlot implements GroupCommit.Source {
-  private final GroupCommit commit;
+final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
+  private final BitmapPageBatchWriter commit;
   private final BitmapSlotBits bits;
 
   /** The pages in which bits were cleared since the page was last written. */
@@ -38,16 +38,16 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
   private final Map<Integer, Integer> encodedAfter = new HashMap<>();
 
   /** The newest trace, which is either on the members already or being written to them. */
-  private WriteTraceCounter trace = WriteTraceCounter.NONE;
+  private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
 
   /** The newest trace that all members have. */
-  private WriteTraceCounter durableTrace = WriteTraceCounter.NONE;
+  private RollbackDetectionCounter durableTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The newest trace that all members have, or {@link WriteTraceCounter#NONE} if this slot has not
-   * written a trace yet. Any thread may read this field.
+   * The newest trace that all members have, or {@link RollbackDetectionCounter#NONE} if this slot
+   * has not written a trace yet. Any thread may read this field.
    */
-  private volatile WriteTraceCounter ownTrace = WriteTraceCounter.NONE;
+  private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
   /** The minimum sequence number of the next trace, or 0 if the bitmap writes no traces. */
   private long minTraceNumber;
@@ -69,7 +69,7 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
       ReentrantLock lock, long chunks, BitmapHeader header, BitmapStorage storage, Env env) {
     this.header = header;
     this.bits = new BitmapSlotBits(chunks);
-    this.commit = new GroupCommit(lock, bits.pages(), storage, env, this);
+    this.commit = new BitmapPageBatchWriter(lock, bits.pages(), storage, env, this);
   }
 
   /** Returns the newest header, whether or not it is durable. Any thread may call this method. */
@@ -87,7 +87,7 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
    * @param atLeast the number of the next trace, unless the trace that was found requires a higher
    *     number
    */
-  void continueTracesFrom(WriteTraceCounter found, long atLeast) {
+  void continueTracesFrom(RollbackDetectionCounter found, long atLeast) {
     trace = found;
     durableTrace = found;
     minTraceNumber = atLeast;
@@ -96,19 +96,20 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
 
   /** Returns whether the slot's last page holds a trace. */
   boolean isTraced() {
-    return minTraceNumber > 0 && WriteTraceCounter.hasRoom(bits.chunks());
+    return minTraceNumber > 0 && RollbackDetectionCounter.hasRoom(bits.chunks());
   }
 
   /**
-   * Returns the newest trace that is durable on all members, or {@link WriteTraceCounter#NONE} if
-   * this slot has not written a trace yet. Any thread may call this method.
+   * Returns the newest trace that is durable on all members, or {@link
+   * RollbackDetectionCounter#NONE} if this slot has not written a trace yet. Any thread may call
+   * this method.
    */
-  WriteTraceCounter ownTrace() {
+  RollbackDetectionCounter ownTrace() {
     return ownTrace;
   }
 
   /** Returns the newest trace, whether or not it is durable. */
-  WriteTraceCounter trace() {
+  RollbackDetectionCounter trace() {
     return trace;
   }
 
@@ -157,7 +158,7 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
    * member with the current durable trace has the data of all chunks whose bits are cleared.
    */
   void clearsBehindTrace() {
-    trace = new WriteTraceCounter(trace.number(), trace.before(), durableTrace.number());
+    trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
   }
 
   private BitSet tracePage() {
@@ -207,13 +208,13 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
 
   /**
    * Like {@link #awaitDurable}, but notifies the write instead of blocking a thread; see {@link
-   * GroupCommit#whenDurable}.
+   * BitmapPageBatchWriter#whenDurable}.
    */
   void whenDurable(long first, long last, BitmapWaiter write) {
     commit.whenDurable(() -> bits.areStable(first, last), write);
   }
 
-  /** Requests a write of the bits that were set; see {@link GroupCommit#requestWrite}. */
+  /** Requests a write of the bits that were set; see {@link BitmapPageBatchWriter#requestWrite}. */
   boolean requestWrite() {
     return commit.requestWrite();
   }
@@ -293,10 +294,11 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
   }
 
   void resize(long chunks) {
-    ownTrace = WriteTraceCounter.NONE; // The trace moves to a different last page.
+    ownTrace = RollbackDetectionCounter.NONE; // The trace moves to a different last page.
     bits.resize(chunks);
     if (minTraceNumber > 0 && !isTraced()) {
-      continueTracesFrom(WriteTraceCounter.NONE, Math.max(minTraceNumber, trace.number() + 1));
+      continueTracesFrom(
+          RollbackDetectionCounter.NONE, Math.max(minTraceNumber, trace.number() + 1));
     }
     commit.resize(bits.pages());
     cleared.clear(bits.pages(), Math.max(bits.pages(), cleared.length()));
@@ -343,7 +345,7 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
     encodedAfter.put(page, copies);
     if (hasTrace(page)) {
       long number = Math.max(trace.number() + 1, minTraceNumber);
-      trace = new WriteTraceCounter(number, durableTrace.number(), trace.cleared());
+      trace = new RollbackDetectionCounter(number, durableTrace.number(), trace.cleared());
       trace.encodeInto(into);
     }
   }
@@ -355,7 +357,7 @@ final class PersistedBitmapSlot implements GroupCommit.Source {
   @Override
   public void pageWritten(int page, ByteBuffer image) {
     if (hasTrace(page)) {
-      durableTrace = WriteTraceCounter.ofPage(image);
+      durableTrace = RollbackDetectionCounter.ofPage(image);
       ownTrace = durableTrace;
     }
     if (!encodedAfter.get(page).equals(copies)) {

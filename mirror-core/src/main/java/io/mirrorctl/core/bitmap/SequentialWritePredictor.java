@@ -29,12 +29,15 @@ final class SequentialWritePredictor {
   private static final int MAX_CHUNKS = 256;
 
   private final ReentrantLock lock;
-  private final ChunkCounters counters;
+  private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
   private final int maxChunks;
 
   SequentialWritePredictor(
-      ReentrantLock lock, ChunkCounters counters, PersistedBitmapSlot slot, long chunkBytes) {
+      ReentrantLock lock,
+      BitmapChunkCounterTable counters,
+      PersistedBitmapSlot slot,
+      long chunkBytes) {
     this.lock = lock;
     this.counters = counters;
     this.slot = slot;
@@ -83,7 +86,7 @@ final class SequentialWritePredictor {
       for (long chunk = last + 1; chunk <= end; chunk++) {
         if (counters.isZero(chunk)) {
           slot.set(chunk);
-          counters.ensurePageOf(chunk).setAhead(ChunkCounters.indexOf(chunk));
+          counters.ensurePageOf(chunk).setAhead(BitmapChunkCounterTable.indexOf(chunk));
         }
       }
     }

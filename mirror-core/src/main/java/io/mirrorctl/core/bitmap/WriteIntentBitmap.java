@@ -10,7 +10,7 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.BitmapSlotImage.ChunkRange;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -65,11 +65,11 @@ public final class WriteIntentBitmap {
   /** The chunks that were at the end of the array when it grew, and are therefore partly new. */
   private final ChunkFlags extended = new ChunkFlags();
 
-  private final ChunkCounters counters;
+  private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
   private final ChunkWriteTracker writes;
-  private final WriteTraceScheduler traceScheduler;
-  private final BitmapSweep sweep;
+  private final RollbackCounterScheduler traceScheduler;
+  private final IdleBitmapBitCleaner sweep;
   private volatile BitmapGeometry geometry;
 
   /**
@@ -84,7 +84,7 @@ public final class WriteIntentBitmap {
       BitmapGeometry geometry, BitmapHeader header, BitmapStorage storage, Env env) {
     checkSameGeometry(geometry, header);
     this.geometry = geometry.requireSupported();
-    counters = new ChunkCounters(geometry.chunks());
+    counters = new BitmapChunkCounterTable(geometry.chunks());
     slot = new PersistedBitmapSlot(lock, geometry.chunks(), header, storage, env);
     writes =
         new ChunkWriteTracker(
@@ -92,8 +92,8 @@ public final class WriteIntentBitmap {
             counters,
             slot,
             new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
-    traceScheduler = new WriteTraceScheduler(lock, slot, env.ticker());
-    sweep = new BitmapSweep(lock, slot, counters, storage, traceScheduler);
+    traceScheduler = new RollbackCounterScheduler(lock, slot, env.ticker());
+    sweep = new IdleBitmapBitCleaner(lock, slot, counters, storage, traceScheduler);
   }
 
   private static void checkSameGeometry(BitmapGeometry geometry, BitmapHeader header) {
@@ -173,7 +173,7 @@ public final class WriteIntentBitmap {
 
   /** Marks a chunk as needing a copy. The caller must hold the lock. */
   private void need(long chunk) {
-    counters.ensurePageOf(chunk).need(ChunkCounters.indexOf(chunk));
+    counters.ensurePageOf(chunk).need(BitmapChunkCounterTable.indexOf(chunk));
   }
 
   /**
@@ -322,7 +322,7 @@ public final class WriteIntentBitmap {
    */
   public boolean startSync(long chunk) {
     ChunkCounterPage page = counters.pageOf(chunk);
-    boolean needed = page != null && page.startSync(ChunkCounters.indexOf(chunk));
+    boolean needed = page != null && page.startSync(BitmapChunkCounterTable.indexOf(chunk));
     if (needed) {
       untracked.copyStarted(chunk);
       extended.copyStarted(chunk);
@@ -340,7 +340,7 @@ public final class WriteIntentBitmap {
   public void endSync(long chunk, boolean copied) {
     ChunkCounterPage page = counters.pageOf(chunk);
     if (page != null) {
-      page.endSync(ChunkCounters.indexOf(chunk), copied);
+      page.endSync(BitmapChunkCounterTable.indexOf(chunk), copied);
       untracked.copyEnded(chunk, copied);
       extended.copyEnded(chunk, copied);
     }
@@ -414,7 +414,7 @@ public final class WriteIntentBitmap {
    * been flushed and the durable header's events_cleared equals the superblock's event count.
    */
   public void sweep() throws IOException {
-    sweepWith(BitmapSweep::pass);
+    sweepWith(IdleBitmapBitCleaner::pass);
   }
 
   /**
@@ -422,12 +422,12 @@ public final class WriteIntentBitmap {
    * shutdown.
    */
   public void flushClean() throws IOException {
-    sweepWith(BitmapSweep::passToTheEnd);
+    sweepWith(IdleBitmapBitCleaner::passToTheEnd);
   }
 
   @FunctionalInterface
   private interface Pass {
-    void over(BitmapSweep sweep) throws IOException;
+    void over(IdleBitmapBitCleaner sweep) throws IOException;
   }
 
   private void sweepWith(Pass pass) throws IOException {
@@ -606,16 +606,16 @@ public final class WriteIntentBitmap {
    * @param atLeast the number of the next trace, unless the trace that was found requires a higher
    *     number
    */
-  public void follow(WriteTraceCounter found, long atLeast) {
+  public void follow(RollbackDetectionCounter found, long atLeast) {
     update(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
    * Returns the newest trace that all members have at the end of the slot's last page. Returns
-   * {@link WriteTraceCounter#NONE} if this bitmap has not written a trace yet or does not write
-   * traces.
+   * {@link RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or does not
+   * write traces.
    */
-  public WriteTraceCounter trace() {
+  public RollbackDetectionCounter trace() {
     return slot.ownTrace();
   }
 

@@ -14,9 +14,9 @@ import java.util.stream.Stream;
  * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
  * only if each member can make a range read as zeroes without actually writing the zeroes ({@link
  * DeviceFeature#DISCARD_ZEROES}). A device meets this condition if {@link #givesBack} is true. SATA
- * SSDs and thin volumes may skip parts of a trimmed range, so {@link BlockDeviceAllocation} uses
- * {@link DiscardBasedAllocation} for such devices if they promise zeroes. {@code mirrorctl help
- * trim} lists the conditions for users.
+ * SSDs and thin volumes may skip parts of a trimmed range, so {@link BlockDeviceDiscardAndZeroing}
+ * uses {@link DiscardBasedThinProvisioning} for such devices if they promise zeroes. {@code
+ * mirrorctl help trim} lists the conditions for users.
  *
  * @param zeroes whether the device has a command to write zeroes
  * @param givesBack whether the zeroing command deallocates storage instead of writing all the

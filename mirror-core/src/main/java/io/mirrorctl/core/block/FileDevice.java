@@ -60,9 +60,9 @@ public final class FileDevice implements KernelDisk {
   private final TruncationDetector length;
   private final DevicePathVerifier openedPath;
   private final BlockingPolicy callerWait;
-  private final BlockingIo io;
+  private final BlockingFileIo io;
   private final BlockSizes sizes;
-  private final SpaceAllocation allocation;
+  private final ThinProvisioningOperations allocation;
   private final boolean readOnly;
   private final boolean inMemory;
   private final AtomicLong sizeBytes;
@@ -90,14 +90,14 @@ public final class FileDevice implements KernelDisk {
     this.sizes = new BlockSizes(file.minimum(), file.preferred(), MAX_REQUEST_BYTES);
     this.sizeBytes = new AtomicLong(file.sizeBytes());
     this.length = new TruncationDetector(name, file, sizeBytes::get);
-    this.io = new BlockingIo(name, file, sizeBytes::get);
+    this.io = new BlockingFileIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
     this.openedPath = new DevicePathVerifier(path, file, readOnly);
     this.inMemory = openedPath.isInMemory();
     this.allocation =
         file.status().isBlockDevice()
-            ? BlockDeviceAllocation.of(file.status(), access, this)
-            : new FileAllocation(name, file, !readOnly);
+            ? BlockDeviceDiscardAndZeroing.of(file.status(), access, this)
+            : new FileSpaceAllocator(name, file, !readOnly);
     Set<DeviceFeature> found = EnumSet.noneOf(DeviceFeature.class);
     if (readOnly) {
       found.add(DeviceFeature.READ_ONLY);

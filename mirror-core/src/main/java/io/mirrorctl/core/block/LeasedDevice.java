@@ -20,7 +20,7 @@ import java.util.function.Predicate;
  * <p>Failure: once the lease has ended permanently, requests fail with kind {@link
  * IoFailure#CLOSED} regardless of their outcome.
  */
-public final class LeasedDevice extends DiskWrapper implements FencingDevice {
+public final class LeasedDevice extends DelegatingBlockDevice implements FenceableDevice {
   private final IoLease lease;
   private final Consumer<LeasedDevice> onClose;
   private final LeasedRequests requests;
@@ -183,12 +183,12 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
    */
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return device instanceof FencingDevice fencing ? fencing.fence(victims) : Fence.NOT_POSSIBLE;
+    return device instanceof FenceableDevice fencing ? fencing.fence(victims) : Fence.NOT_POSSIBLE;
   }
 
   @Override
   public void fenceFirst(Map<Integer, Long> victims) {
-    if (device instanceof FencingDevice fencing) {
+    if (device instanceof FenceableDevice fencing) {
       fencing.fenceFirst(victims);
     }
   }

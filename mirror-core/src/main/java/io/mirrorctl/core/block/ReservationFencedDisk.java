@@ -46,7 +46,7 @@ import java.util.stream.Collectors;
  *
  * <p>Threading: thread-safe.
  */
-public final class ReservationFencedDisk implements FencingDevice {
+public final class ReservationFencedDisk implements FenceableDevice {
   /** How long one call of {@link #fence} waits for the operations of other nodes. */
   private static final Duration FENCE_TIMEOUT = Duration.ofSeconds(5);
 
@@ -58,7 +58,7 @@ public final class ReservationFencedDisk implements FencingDevice {
   private final KernelDisk disk;
   private final DiskReservations reservations;
   private final Env env;
-  private final PendingFences owed = new PendingFences();
+  private final UndeliveredNodeFenceRequests owed = new UndeliveredNodeFenceRequests();
   private final ReentrantLock commandLock = new ReentrantLock();
   private final Set<DeviceFeature> features;
 

@@ -72,7 +72,7 @@ final class ScsiReservationKeyReader {
     command[1] = action;
     command[7] = (byte) (into.byteSize() >> 8);
     command[8] = (byte) into.byteSize();
-    ScsiQuery.Outcome outcome = ScsiQuery.send(disk, command, into);
+    SgIoQuerySender.Outcome outcome = SgIoQuerySender.send(disk, command, into);
     if (outcome.result() < 0) {
       throw DiskReservations.failed(
           outcome.result(), "asking %s for its reservations".formatted(name));

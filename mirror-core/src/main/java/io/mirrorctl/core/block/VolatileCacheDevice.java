@@ -49,7 +49,7 @@ public interface VolatileCacheDevice extends BlockDevice {
    * Returns the session operations, if the server is a disk server that knows this client as a
    * node.
    */
-  default Optional<LostSessionRecovery> sessions() {
+  default Optional<DiskServerSessionRecovery> sessions() {
     return Optional.empty();
   }
 

@@ -13,34 +13,34 @@
  *       {@code WriteOption} and {@code SectorRange}. {@code AlignedBuffers} provides the memory for
  *       requests.
  *   <li><b>Errors.</b> A {@code DeviceException} has an {@code IoFailure} as its kind. {@code
- *       RetryElsewhereException} and {@code UnfinishedWriteException} are more specific, and {@code
+ *       RetryOnAnyNodeException} and {@code UnfinishedWriteException} are more specific, and {@code
  *       WrongDiskException} reports an unexpected disk.
  *   <li><b>Asynchronous requests.</b> A {@code Transfer} is added to a {@code Batch}, and its
  *       completion is delivered in a {@code IoCompletionGroup}. {@code AioEngine} creates each
  *       {@code AioBatch}, which is submitted to a Linux {@code AioContext}, and tracks requests in
  *       {@code AioRequestTable}. A {@code DefaultIoBatch} does not use the kernel.
  *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code OpenDeviceFile} through
- *       its {@code RefCountedDescriptor} and {@code BlockingIo}. {@code FileStatus} describes the
- *       file, {@code TruncationDetector} detects truncation, and {@code FileSpace} describes the
- *       file's space. {@code DevicePathVerifier} checks that the path still leads to the file, and
- *       {@code PathMonitor} holds the result.
+ *       its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus} describes
+ *       the file, {@code TruncationDetector} detects truncation, and {@code FileSpace} describes
+ *       the file's space. {@code DevicePathVerifier} checks that the path still leads to the file,
+ *       and {@code PathMonitor} holds the result.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceUserFinder} and {@code FileLockHolderFinder} identify the other users.
- *   <li><b>Trim and zeroing.</b> A {@code SpaceAllocation} is a {@code FileAllocation}, {@code
- *       BlockDeviceAllocation} or {@code DiscardBasedAllocation}. {@code DiskDiscardCapabilities},
- *       {@code ThinVolumeDetector}, {@code DeviceMapperDevice} and {@code ScsiQuery} determine
- *       which allocation applies.
+ *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
+ *       FileSpaceAllocator}, {@code BlockDeviceDiscardAndZeroing} or {@code
+ *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},
+ *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which allocation applies.
  *   <li><b>Remote disks.</b> {@code VolatileCacheDevice}, with {@code ShutdownListener}, {@code
- *       LostSessionRecovery} and {@code LostSession}. A {@code DiskWrapper} forwards these
- *       operations.
+ *       DiskServerSessionRecovery} and {@code LostSession}. A {@code DelegatingBlockDevice}
+ *       forwards these operations.
  *   <li><b>The lease of a node.</b> {@code LeasedDevice} checks the {@code IoLease} for each
  *       request, and {@code LeaseCheckedWrite} checks the lease for each step of a request.
- *   <li><b>Fencing.</b> {@code FencingDevice} and {@code PendingFences}. {@code
+ *   <li><b>Fencing.</b> {@code FenceableDevice} and {@code UndeliveredNodeFenceRequests}. {@code
  *       ReservationFencedDisk} fences a node by its {@code ReservationKey}; {@code
  *       DiskReservations}, {@code ScsiReservationKeyReader} and {@code NvmeReservationKeys} issue
  *       the {@code DiskCalls} to a {@code KernelDisk}.
- *   <li><b>Support for servers.</b> {@code ClientLease}, {@code LostWriteReporter} and {@code
- *       SharedRanges}.
+ *   <li><b>Support for servers.</b> {@code ClientLivenessLease}, {@code LostWriteReporter} and
+ *       {@code SharedRanges}.
  *   <li><b>Linux bindings.</b> {@code Libc}, {@code Syscall} and {@code Errno}. {@code Blkid}
  *       identifies the contents of a {@code PartialDiskImage}.
  *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code PreallocatedFile}, {@code LockFile} and

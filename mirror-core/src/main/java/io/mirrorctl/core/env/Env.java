@@ -50,7 +50,7 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-io-", 0)
               .daemon(true)
-              .uncaughtExceptionHandler(Background::report)
+              .uncaughtExceptionHandler(BackgroundTasks::report)
               .factory());
 
   private static final ScheduledExecutorService TIMER =
@@ -58,7 +58,7 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-timer")
               .daemon(true)
-              .uncaughtExceptionHandler(Background::report)
+              .uncaughtExceptionHandler(BackgroundTasks::report)
               .factory());
 
   /** Creates an environment in which each loop runs on its own thread. */

@@ -21,14 +21,15 @@ final class FailureReportingTimer extends ScheduledThreadPoolExecutor {
   @Override
   public ScheduledFuture<?> scheduleAtFixedRate(
       Runnable task, long initialDelay, long period, TimeUnit unit) {
-    return super.scheduleAtFixedRate(() -> Background.runLogged(task), initialDelay, period, unit);
+    return super.scheduleAtFixedRate(
+        () -> BackgroundTasks.runLogged(task), initialDelay, period, unit);
   }
 
   @Override
   public ScheduledFuture<?> scheduleWithFixedDelay(
       Runnable task, long initialDelay, long delay, TimeUnit unit) {
     return super.scheduleWithFixedDelay(
-        () -> Background.runLogged(task), initialDelay, delay, unit);
+        () -> BackgroundTasks.runLogged(task), initialDelay, delay, unit);
   }
 
   @Override

@@ -1,7 +1,7 @@
 /**
  * The environment of the engine, which is its only source of time, threads and randomness. The
- * package also contains the few utilities that all layers need: {@link Await}, {@link Background},
- * {@link Backoff}, {@link Invariant}, {@link TextRecordReader}.
+ * package also contains the few utilities that all layers need: {@link Await}, {@link
+ * BackgroundTasks}, {@link Backoff}, {@link Invariant}, {@link TextRecordReader}.
  *
  * <p>API: {@link Env}. The rest may change in any release.
  */

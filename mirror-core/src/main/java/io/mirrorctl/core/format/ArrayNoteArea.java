@@ -38,7 +38,7 @@ public record ArrayNoteArea(long startSector) {
    */
   private static final int RESERVED_CLAIMS = 64;
 
-  private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
+  private static final MetadataBlockHeader HEADER = new MetadataBlockHeader("mirrorctl note.\n");
   private static final int AT_NUMBER = 40;
   private static final int AT_LENGTH = 48;
   private static final int AT_ATTRIBUTES = 52;
@@ -131,7 +131,7 @@ public record ArrayNoteArea(long startSector) {
       b.putInt(AT_ATTRIBUTES, note.attributes());
       b.putLong(AT_SEAL, note.seal());
       b.put(HEADER_BYTES, text);
-      BlockHeader.seal(b, HEADER_BYTES + text.length);
+      MetadataBlockHeader.seal(b, HEADER_BYTES + text.length);
       device.write(offsetBytes(note.number()), bytes, WriteOption.ONLY_DURABLE);
     } finally {
       AlignedBuffers.shared().release(bytes);

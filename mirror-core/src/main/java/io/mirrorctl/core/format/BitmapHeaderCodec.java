@@ -61,7 +61,7 @@ public final class BitmapHeaderCodec {
     }
     BitmapHeader header = parse(b);
     int version = header.version();
-    if (version == 3 || version == LocklessBitmap.VERSION) {
+    if (version == 3 || version == MdLocklessBitmapDetector.VERSION) {
       return new BitmapHeaderReadResult.Unsupported(
           header,
           version == 3
@@ -131,7 +131,7 @@ public final class BitmapHeaderCodec {
    */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));
-    return b.getInt(AT_VERSION) == LocklessBitmap.VERSION
+    return b.getInt(AT_VERSION) == MdLocklessBitmapDetector.VERSION
         ? chunksize * SectorRange.SECTOR_BYTES
         : chunksize;
   }

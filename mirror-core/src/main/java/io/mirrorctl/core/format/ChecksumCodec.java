@@ -17,9 +17,9 @@ import java.util.UUID;
  * <p>Each buffer holds its block starting at its position, which is not changed.
  */
 public final class ChecksumCodec {
-  private static final BlockHeader LABEL = new BlockHeader("MirrorSumsLabel\n");
-  private static final BlockHeader MARKS = new BlockHeader("MirrorSumsMarks\n");
-  private static final BlockHeader PAGE = new BlockHeader("MirrorSumsValue\n");
+  private static final MetadataBlockHeader LABEL = new MetadataBlockHeader("MirrorSumsLabel\n");
+  private static final MetadataBlockHeader MARKS = new MetadataBlockHeader("MirrorSumsMarks\n");
+  private static final MetadataBlockHeader PAGE = new MetadataBlockHeader("MirrorSumsValue\n");
 
   private static final int AT_SIZE = 40;
   private static final int AT_SLOTS = 48;
@@ -63,7 +63,7 @@ public final class ChecksumCodec {
     b.putInt(AT_SLOTS, label.area().slots());
     b.putInt(AT_VALUES, label.area().valuesPerPage());
     b.putInt(AT_FLAGS, label.verifiesAll() ? VERIFIES_ALL : 0);
-    BlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /**
@@ -93,7 +93,7 @@ public final class ChecksumCodec {
     b.putLong(AT_INDEX, index);
     b.putLong(AT_SLOT, slot);
     b.put(AT_CONTENT, marks.toByteArray());
-    BlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /**
@@ -111,7 +111,7 @@ public final class ChecksumCodec {
     b.putLong(AT_INDEX, index);
     b.putLong(AT_NUMBER, page.number());
     b.position(AT_CONTENT).asIntBuffer().put(page.values().toArray());
-    BlockHeader.seal(b, BLOCK_BYTES);
+    MetadataBlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /** Decodes a page. Returns empty if the block is not the page with the given index. */
@@ -125,7 +125,8 @@ public final class ChecksumCodec {
         });
   }
 
-  private static Optional<ByteBuffer> valid(ByteBuffer block, BlockHeader kind, UUID array) {
+  private static Optional<ByteBuffer> valid(
+      ByteBuffer block, MetadataBlockHeader kind, UUID array) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
     return kind.isValid(b, BLOCK_BYTES, array)
         ? Optional.of(b.limit(BLOCK_BYTES))

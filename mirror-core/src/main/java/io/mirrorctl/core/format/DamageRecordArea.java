@@ -27,7 +27,7 @@ public record DamageRecordArea(long startSector) {
   private static final int BLOCK_BYTES = 4096;
   private static final long MAX_SECTOR = Long.MAX_VALUE / SectorRange.SECTOR_BYTES;
 
-  private static final BlockHeader HEADER = new BlockHeader("MirrorDamageLog\n");
+  private static final MetadataBlockHeader HEADER = new MetadataBlockHeader("MirrorDamageLog\n");
   private static final int AT_SEQUENCE = 40;
   private static final int AT_CHECK_POSITION = 48;
   private static final int AT_RANGE_COUNTS = 56;
@@ -109,7 +109,7 @@ public record DamageRecordArea(long startSector) {
           MdUuid.put(b, b.position(), member);
           b.position(b.position() + UUID_BYTES).putLong(blocks);
         });
-    BlockHeader.seal(b, b.position());
+    MetadataBlockHeader.seal(b, b.position());
     return b.slice(0, Math.ceilDiv(b.position(), BLOCK_BYTES) * BLOCK_BYTES);
   }
 

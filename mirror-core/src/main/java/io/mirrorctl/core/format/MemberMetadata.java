@@ -39,13 +39,13 @@ public record MemberMetadata(
    */
   public static MemberMetadata read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
-    SuperblockReadResult superblock = SuperblockSearch.find(reader);
+    SuperblockReadResult superblock = SuperblockLocator.find(reader);
     Optional<Superblock> examinable =
         superblock.examinable().filter(s -> s.superOffset() == Superblock.SUPER_OFFSET);
-    BitmapHeaders bitmap = BitmapHeaders.NONE;
+    ValidatedBitmapSlotHeaders bitmap = ValidatedBitmapSlotHeaders.NONE;
     BadBlockLogReadResult badBlocks = new BadBlockLogReadResult.Absent();
     if (examinable.isPresent()) {
-      bitmap = BitmapHeaders.read(reader, examinable.get());
+      bitmap = ValidatedBitmapSlotHeaders.read(reader, examinable.get());
       badBlocks = readBadBlocks(reader, examinable.get(), bitmap);
     }
     return new MemberMetadata(
@@ -64,11 +64,11 @@ public record MemberMetadata(
    * @throws IOException if the device cannot be read
    */
   public static SuperblockReadResult readSuperblock(BlockDevice device) throws IOException {
-    return SuperblockSearch.find(new AlignedReader(device));
+    return SuperblockLocator.find(new AlignedReader(device));
   }
 
   private static BadBlockLogReadResult readBadBlocks(
-      AlignedReader reader, Superblock s, BitmapHeaders bitmap) throws IOException {
+      AlignedReader reader, Superblock s, ValidatedBitmapSlotHeaders bitmap) throws IOException {
     if (!s.has(SuperblockFeature.BAD_BLOCKS)) {
       return new BadBlockLogReadResult.Absent();
     }
@@ -162,14 +162,15 @@ public record MemberMetadata(
    *
    * @param device the device from which this metadata was read
    */
-  public WriteTraceCounter readTrace(BlockDevice device, int slot) throws IOException {
+  public RollbackDetectionCounter readTrace(BlockDevice device, int slot) throws IOException {
     if (slot >= bitmapHeaders.size()
         || !(bitmapHeaders.get(slot) instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))
-        || !WriteTraceCounter.hasRoom(header.geometry().chunks())) {
-      return WriteTraceCounter.NONE;
+        || !RollbackDetectionCounter.hasRoom(header.geometry().chunks())) {
+      return RollbackDetectionCounter.NONE;
     }
     long end = bitmapArea.orElseThrow().slotRange(slot).end() * SectorRange.SECTOR_BYTES;
-    return WriteTraceCounter.decode(
-        new AlignedReader(device).read(end - WriteTraceCounter.BYTES, WriteTraceCounter.BYTES));
+    return RollbackDetectionCounter.decode(
+        new AlignedReader(device)
+            .read(end - RollbackDetectionCounter.BYTES, RollbackDetectionCounter.BYTES));
   }
 }

@@ -1,9 +1,9 @@
 package io.mirrorctl.core.format;
 
-import static io.mirrorctl.core.format.BlockHeader.AT_ARRAY;
-import static io.mirrorctl.core.format.BlockHeader.AT_CHECKSUM;
-import static io.mirrorctl.core.format.BlockHeader.AT_VERSION;
-import static io.mirrorctl.core.format.BlockHeader.VERSION;
+import static io.mirrorctl.core.format.MetadataBlockHeader.AT_ARRAY;
+import static io.mirrorctl.core.format.MetadataBlockHeader.AT_CHECKSUM;
+import static io.mirrorctl.core.format.MetadataBlockHeader.AT_VERSION;
+import static io.mirrorctl.core.format.MetadataBlockHeader.VERSION;
 
 import io.mirrorctl.core.format.OwnershipClaimBlock.State;
 import java.nio.ByteBuffer;
@@ -17,7 +17,7 @@ public final class OwnershipClaimCodec {
   /** The size of the content; the rest of the block is zero. */
   public static final int BYTES = 512;
 
-  private static final BlockHeader HEADER = new BlockHeader("mirrorctl claim\n");
+  private static final MetadataBlockHeader HEADER = new MetadataBlockHeader("mirrorctl claim\n");
 
   static final int AT_ENSEMBLE = 40;
   static final int AT_INCARNATION = 56;
@@ -52,7 +52,7 @@ public final class OwnershipClaimCodec {
     if (!HEADER.hasMagic(b)) {
       return new OwnershipClaimReadResult.Absent();
     }
-    int checksum = BlockHeader.checksum(b, BYTES);
+    int checksum = MetadataBlockHeader.checksum(b, BYTES);
     if (b.getInt(AT_VERSION) != VERSION) {
       return new OwnershipClaimReadResult.Unsupported(b.getInt(AT_VERSION), checksum);
     }
@@ -113,7 +113,7 @@ public final class OwnershipClaimCodec {
     FixedWidthTextCodec.put(
         b, AT_CLUSTER, CLUSTER_BYTES, truncate(block.owner().cluster(), CLUSTER_BYTES));
     FixedWidthTextCodec.put(b, AT_NODE, NODE_BYTES, truncate(block.owner().node(), NODE_BYTES));
-    BlockHeader.seal(b, BYTES);
+    MetadataBlockHeader.seal(b, BYTES);
   }
 
   /** Truncates a name to the given number of bytes. */

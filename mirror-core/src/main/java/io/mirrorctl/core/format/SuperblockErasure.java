@@ -23,14 +23,14 @@ public final class SuperblockErasure {
   public static ImmutableList<SectorRange> find(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     var places = new ArrayList<SectorRange>();
-    ImmutableList<SuperblockReadResult> reads = SuperblockSearch.everywhere(reader);
-    long[] sectors = SuperblockSearch.sectorsOfVersion1(reader.deviceSectors());
+    ImmutableList<SuperblockReadResult> reads = SuperblockLocator.everywhere(reader);
+    long[] sectors = SuperblockLocator.sectorsOfVersion1(reader.deviceSectors());
     for (int i = 0; i < sectors.length; i++) {
       if (!(reads.get(i) instanceof SuperblockReadResult.Absent)) {
         places.add(block(sectors[i]));
       }
     }
-    SuperblockSearch.findOld(reader).ifPresent(sector -> places.add(block(sector)));
+    SuperblockLocator.findOld(reader).ifPresent(sector -> places.add(block(sector)));
     if (reads.getFirst() instanceof SuperblockReadResult.Valid(Superblock member)) {
       places.removeIf(SectorRange.ofLength(member.dataOffset(), member.size())::overlaps);
     }

@@ -8,7 +8,7 @@ package io.mirrorctl.core.readd;
  * @param before the last event count at which the disk was in use
  * @param after the highest event count that the disk's superblock can have while this failure lasts
  */
-public record DiskFailure(FailureCause cause, long before, long after) {
+public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
    * The maximum number of events by which interrupted membership changes can leave a member behind
    * the array.

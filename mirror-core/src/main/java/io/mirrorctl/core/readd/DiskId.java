@@ -12,7 +12,7 @@ import java.util.UUID;
  */
 public record DiskId(UUID uuid, int number, String name) {
   public DiskId {
-    name = FailureRecord.singleLine(name);
+    name = DiskFailureRecord.singleLine(name);
   }
 
   /** Returns the identity in a superblock. */

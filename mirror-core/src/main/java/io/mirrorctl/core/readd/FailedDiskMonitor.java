@@ -91,8 +91,9 @@ public final class FailedDiskMonitor {
   }
 
   /** Doubles the time until the next attempt. */
-  public void backOff(FailureCause cause) {
+  public void backOff(DiskFailureCause cause) {
     attemptedAt = env.millis();
-    retryDelay = (cause == FailureCause.NO_SPACE ? NO_SPACE_BACKOFF : BACKOFF).after(retryDelay);
+    retryDelay =
+        (cause == DiskFailureCause.NO_SPACE ? NO_SPACE_BACKOFF : BACKOFF).after(retryDelay);
   }
 }

@@ -6,7 +6,7 @@ package io.mirrorctl.core.readd;
  * @param disk the member's path or URL
  * @param reason a human-readable clause, which includes the command to run if the operator must act
  */
-public record ReAddStatus(String disk, FailureCause cause, State state, String reason) {
+public record ReAddStatus(String disk, DiskFailureCause cause, State state, String reason) {
   /** The progress of the automatic re-add. */
   public enum State {
     /** The disk will be re-added when it is usable again on all nodes. */

@@ -4,9 +4,9 @@
  *
  * <p>Not API: may change in any release.
  *
- * <p>A {@link FailureStore} holds the {@link FailureRecord} of an array, with one {@link
- * DiskHistory} for each disk. A {@link FailedDiskMonitor} probes a failed disk through the host's
- * {@link DiskLocator}, and {@link ReAddStatus} reports the outcome.
+ * <p>A {@link DiskFailureRecordStore} holds the {@link DiskFailureRecord} of an array, with one
+ * {@link DiskFailureHistory} for each disk. A {@link FailedDiskMonitor} probes a failed disk
+ * through the host's {@link DiskLocator}, and {@link ReAddStatus} reports the outcome.
  */
 @NullMarked
 package io.mirrorctl.core.readd;

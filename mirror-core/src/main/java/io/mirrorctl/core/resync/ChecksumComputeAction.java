@@ -3,7 +3,7 @@ package io.mirrorctl.core.resync;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -41,7 +41,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
   private static final long MIN_RANGE_BYTES = 64 << 10;
 
   private final Scrubbing scrubbing;
-  private final ChecksumMaintenance work;
+  private final BackgroundChecksumUpdater work;
   private final boolean isShared;
   private final SyncSpeedLimiter pace;
   private final SyncThread thread;

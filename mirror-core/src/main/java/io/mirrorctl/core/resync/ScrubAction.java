@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -24,7 +24,7 @@ final class ScrubAction implements SyncThread.Action {
   private final Scrubbing scrubbing;
   private final DamageLog damage;
   private final boolean isResumable;
-  private final ChecksumMaintenance checksums;
+  private final BackgroundChecksumUpdater checksums;
   private final Scrubbing.Correction correction;
   private final SyncSpeedLimiter pace;
   private final SyncThread thread;

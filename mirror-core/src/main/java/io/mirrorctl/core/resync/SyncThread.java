@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -183,7 +183,7 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
-    Background.onCompletion(request.result(), (_, _) -> cancelIfPending(request));
+    BackgroundTasks.onCompletion(request.result(), (_, _) -> cancelIfPending(request));
     return request.result();
   }
 
@@ -346,9 +346,8 @@ public final class SyncThread implements AutoCloseable {
       turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
-      if (request
-          != null) { // Fail the scrub request, because a pending request would be retried
-                     // immediately.
+      if (request != null) { // Fail the scrub request, because a pending request would be retried
+        // immediately.
         fail(request, e);
       }
       return;
@@ -361,7 +360,7 @@ public final class SyncThread implements AutoCloseable {
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(
-            new CopyAction(
+            new ResyncOrRebuildPass(
                 pass.get(), permit, new SyncSpeedLimiter(env, array::clientRequests), this, env));
       } else if (copyDue && !isDone()) {
         backOffFor(RECHECK_NANOS);
@@ -417,7 +416,7 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  private void copy(CopyAction action) throws InterruptedException {
+  private void copy(ResyncOrRebuildPass action) throws InterruptedException {
     begin(action, action.name());
     String outcome = "interrupted";
     try (Closeable _ = array.checksums().work()::endTurn) {

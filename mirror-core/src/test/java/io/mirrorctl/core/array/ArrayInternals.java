@@ -6,9 +6,9 @@ import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -29,7 +29,7 @@ public final class ArrayInternals {
     return array.watch;
   }
 
-  public MemberChanges members() {
+  public MemberSetManager members() {
     return array.members;
   }
 
@@ -41,11 +41,11 @@ public final class ArrayInternals {
     return array.readers;
   }
 
-  public IoGate gate() {
+  public MemberIoQuiesceGate gate() {
     return array.gate;
   }
 
-  public SyncThreadGate syncGate() {
+  public ResyncThreadCoordinator syncGate() {
     return array.syncGate;
   }
 

@@ -4,7 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.Scrubbing.Correction;
-import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
+import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapKind;
@@ -93,7 +93,7 @@ public final class ChecksumBench {
 
   /** Runs one pass that computes the unknown checksum pages from the data. */
   public static void fill(MirrorArray array) throws IOException {
-    ChecksumMaintenance work = array.checksums().work();
+    BackgroundChecksumUpdater work = array.checksums().work();
     work.beginTurn();
     for (Optional<SectorRange> next = work.unfilled(0, 1);
         next.isPresent();

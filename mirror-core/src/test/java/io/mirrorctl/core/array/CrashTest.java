@@ -6,7 +6,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 import java.util.stream.LongStream;
@@ -92,7 +92,7 @@ class CrashTest {
   }
 
   private static Optional<String> complaintOfOlderDisk(
-      CrashRun.End end, UnaryOperator<WriteTraceCounter> lie) {
+      CrashRun.End end, UnaryOperator<RollbackDetectionCounter> lie) {
     return complaint(
         BitmapKind.INTERNAL, end, 1000, disk -> new TraceCorruptingDevice(disk, lie), true);
   }
@@ -101,7 +101,7 @@ class CrashTest {
   @ParameterizedTest
   @EnumSource
   void anOlderStateWithoutATraceIsNoticed(CrashRun.End end) {
-    assertThat(complaintOfOlderDisk(end, _ -> WriteTraceCounter.NONE)).isPresent();
+    assertThat(complaintOfOlderDisk(end, _ -> RollbackDetectionCounter.NONE)).isPresent();
   }
 
   @Tag("slow")
@@ -113,7 +113,7 @@ class CrashTest {
                 end,
                 trace -> {
                   long backwards = (1L << 62) - trace.number();
-                  return new WriteTraceCounter(backwards, backwards - 1, 0);
+                  return new RollbackDetectionCounter(backwards, backwards - 1, 0);
                 }))
         .isPresent();
   }
@@ -127,7 +127,7 @@ class CrashTest {
   void bitsThatAreClearedWithoutATraceAreNoticed(CrashRun.End end) {
     assertThat(
             complaintOfOlderDisk(
-                end, trace -> new WriteTraceCounter(trace.number(), trace.before(), 0)))
+                end, trace -> new RollbackDetectionCounter(trace.number(), trace.before(), 0)))
         .hasValueSatisfying(message -> assertThat(message).containsAnyOf("differ", "is due"));
   }
 

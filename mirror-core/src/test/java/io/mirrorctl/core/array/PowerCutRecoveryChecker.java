@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.collect.Iterables;
 import com.google.common.hash.HashCode;
 import com.google.common.hash.Hashing;
-import io.mirrorctl.core.array.internal.assembly.Assembly;
+import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
@@ -63,8 +63,8 @@ final class PowerCutRecoveryChecker {
       return;
     }
     List<SimDisk> disks = disks(images);
-    Assembly assembly =
-        Assembly.read(
+    AssembledArrayState assembly =
+        AssembledArrayState.read(
             "test",
             disks,
             ArrayOptions.DEFAULT.withRun(true).withForce(true),

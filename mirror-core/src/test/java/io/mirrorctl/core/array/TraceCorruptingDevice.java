@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
@@ -15,9 +15,9 @@ final class TraceCorruptingDevice extends ForwardingDevice {
   private static final long SLOTS_START = 8192;
   private static final long SLOTS_END = SLOTS_START + 2 * PAGE;
 
-  private final UnaryOperator<WriteTraceCounter> lie;
+  private final UnaryOperator<RollbackDetectionCounter> lie;
 
-  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<WriteTraceCounter> lie) {
+  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<RollbackDetectionCounter> lie) {
     super(disk);
     this.lie = lie;
   }
@@ -29,7 +29,7 @@ final class TraceCorruptingDevice extends ForwardingDevice {
       return;
     }
     ByteBuffer page = ByteBuffer.allocate(PAGE).put(from).flip();
-    WriteTraceCounter trace = WriteTraceCounter.ofPage(page);
+    RollbackDetectionCounter trace = RollbackDetectionCounter.ofPage(page);
     if (trace.isKnown()) {
       lie.apply(trace).encodeInto(page);
     }

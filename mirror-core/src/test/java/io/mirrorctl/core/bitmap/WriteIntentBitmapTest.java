@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapSlotImage.ChunkRange;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.OptionalLong;
@@ -89,7 +89,7 @@ class WriteIntentBitmapTest {
   @Test
   void aWriteIsNotTriedIfATraceHasToBeLeftBefore() throws IOException {
     write(5);
-    bitmap.follow(WriteTraceCounter.NONE, 1);
+    bitmap.follow(RollbackDetectionCounter.NONE, 1);
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
     write(5);
     assertThat(bitmap.tryStartWrite(chunk(5))).isTrue();
@@ -105,7 +105,7 @@ class WriteIntentBitmapTest {
    */
   @Test
   void eachSweepLeavesATraceWhileAWriteIsInFlight() throws IOException {
-    bitmap.follow(WriteTraceCounter.NONE, 1);
+    bitmap.follow(RollbackDetectionCounter.NONE, 1);
     bitmap.startWrite(chunk(5));
     bitmap.sweep();
     int before = disk.writes.get();

@@ -144,7 +144,8 @@ class LeaseCheckedWriteTest {
   @Test
   void zeroesThatTheKernelMayHaveToWriteAreAlsoSplit() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
-    var disk = new BlockDeviceAllocation(new DiskDiscardCapabilities(false, false, false, false));
+    var disk =
+        new BlockDeviceDiscardAndZeroing(new DiskDiscardCapabilities(false, false, false, false));
     int fd = Libc.open(file, Libc.O_RDWR);
     try {
       var change = new LeaseCheckedWrite(new Lease(file, false));

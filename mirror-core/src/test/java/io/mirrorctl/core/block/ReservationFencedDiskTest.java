@@ -78,7 +78,7 @@ class ReservationFencedDiskTest {
     write(a);
     write(b);
 
-    assertThat(b.fence(Map.of(1, 5L))).isEqualTo(FencingDevice.Fence.DONE);
+    assertThat(b.fence(Map.of(1, 5L))).isEqualTo(FenceableDevice.Fence.DONE);
 
     assertRefused(a);
     write(b);
@@ -143,7 +143,7 @@ class ReservationFencedDiskTest {
       }
     });
 
-    assertThat(a.fence(Map.of(3, 4L))).isEqualTo(FencingDevice.Fence.DONE);
+    assertThat(a.fence(Map.of(3, 4L))).isEqualTo(FenceableDevice.Fence.DONE);
 
     assertThat(over).isTrue();
   }
@@ -261,7 +261,7 @@ class ReservationFencedDiskTest {
     write(a);
     lun.losePath("b", outage);
 
-    assertThat(b.fence(Map.of(1, 5L))).as("%s", outage).isEqualTo(FencingDevice.Fence.BEFORE_USE);
+    assertThat(b.fence(Map.of(1, 5L))).as("%s", outage).isEqualTo(FenceableDevice.Fence.BEFORE_USE);
     assertThatThrownBy(() -> write(b))
         .isInstanceOfSatisfying(
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));

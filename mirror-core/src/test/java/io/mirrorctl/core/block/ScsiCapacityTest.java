@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.ScsiQuery.ScsiCapacity;
+import io.mirrorctl.core.block.SgIoQuerySender.ScsiCapacity;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 import org.junit.jupiter.api.Test;
@@ -14,7 +14,7 @@ class ScsiCapacityTest {
   /** Returns a disk that responds to READ CAPACITY (16) with the given value in byte 14. */
   private static DiskCalls disk(int provisioning) {
     return (request, header) -> {
-      assertThat(request).isEqualTo(ScsiQuery.SG_IO);
+      assertThat(request).isEqualTo(SgIoQuerySender.SG_IO);
       assertThat(at(header, 24, 16).toArray(ValueLayout.JAVA_BYTE))
           .startsWith(0x9e, 0x10)
           .endsWith(0, 0, 0, 32, 0, 0);

@@ -291,7 +291,7 @@ public final class SharedLun {
       if (outage.after == 0 && outage.executes) {
         int _ = execute(request, argument);
       }
-      if (request == ScsiQuery.SG_IO) {
+      if (request == SgIoQuerySender.SG_IO) {
         argument.set(JAVA_SHORT, 68, (short) outage.passthrough);
         return 0;
       }
@@ -300,7 +300,9 @@ public final class SharedLun {
 
     private int execute(long request, MemorySegment argument) {
       if (!nvme) {
-        return request == ScsiQuery.SG_IO ? reserveIn(argument) : reserveOut(request, argument);
+        return request == SgIoQuerySender.SG_IO
+            ? reserveIn(argument)
+            : reserveOut(request, argument);
       }
       if (request == NvmeReservationKeys.ID) {
         return 1;

@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 
 class BackgroundTest {
-  private final Logger log = (Logger) LoggerFactory.getLogger(Background.class);
+  private final Logger log = (Logger) LoggerFactory.getLogger(BackgroundTasks.class);
   private final ListAppender<ILoggingEvent> events = new ListAppender<>();
 
   @BeforeEach
@@ -36,9 +36,9 @@ class BackgroundTest {
   void aFailedCallbackIsLoggedButAFailedStageIsNot() {
     CompletableFuture<String> failed = CompletableFuture.failedFuture(new Exception("stage"));
 
-    Background.onSuccess(failed, _ -> fail("must not run"));
-    Background.onSuccess(CompletableFuture.completedFuture("first"), BackgroundTest::fail);
-    Background.onCompletion(failed, (_, cause) -> fail("after " + cause.getMessage()));
+    BackgroundTasks.onSuccess(failed, _ -> fail("must not run"));
+    BackgroundTasks.onSuccess(CompletableFuture.completedFuture("first"), BackgroundTest::fail);
+    BackgroundTasks.onCompletion(failed, (_, cause) -> fail("after " + cause.getMessage()));
 
     assertThat(logged())
         .containsSequence("first", "after stage")

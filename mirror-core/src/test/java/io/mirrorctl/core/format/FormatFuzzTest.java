@@ -77,8 +77,8 @@ class FormatFuzzTest {
     ByteBuffer block = littleEndian(Arrays.copyOf(input, OwnershipClaimCodec.BYTES));
     readClaim(block);
     var crc = new CRC32C();
-    crc.update(block.putInt(BlockHeader.AT_CHECKSUM, 0).duplicate());
-    readClaim(block.putInt(BlockHeader.AT_CHECKSUM, (int) crc.getValue()));
+    crc.update(block.putInt(MetadataBlockHeader.AT_CHECKSUM, 0).duplicate());
+    readClaim(block.putInt(MetadataBlockHeader.AT_CHECKSUM, (int) crc.getValue()));
   }
 
   private static void readClaim(ByteBuffer block) {
@@ -109,7 +109,7 @@ class FormatFuzzTest {
         64
             + 16 * (block.getChar(56) + block.getChar(58) + block.getChar(60))
             + 24 * block.getChar(62);
-    BlockHeader.seal(block, Math.min(PAGE, length));
+    MetadataBlockHeader.seal(block, Math.min(PAGE, length));
     DamageRecordArea.decode(block, array)
         .ifPresent(stored ->
             assertThat(DamageRecordArea.decode(DamageRecordArea.encode(array, stored), array))

@@ -116,7 +116,7 @@ class OwnershipClaimCodecTest {
   void aBlockInAnotherSlotsPlaceIsCorruptAndOneOfALaterVersionIsUnsupported() {
     ByteBuffer bytes = encoded(block("c", "n"));
     assertThat(OwnershipClaimCodec.decode(bytes, 2).toString()).contains("slot is 3, expected 2");
-    bytes.putInt(BlockHeader.AT_VERSION, 2);
+    bytes.putInt(MetadataBlockHeader.AT_VERSION, 2);
     OwnershipClaimReadResult first = OwnershipClaimCodec.decode(bytes, 3);
     assertThat(first).isInstanceOf(OwnershipClaimReadResult.Unsupported.class);
     bytes.putLong(OwnershipClaimCodec.AT_COUNTER, 100);

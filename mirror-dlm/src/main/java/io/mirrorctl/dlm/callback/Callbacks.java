@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.callback;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -61,7 +61,7 @@ public final class Callbacks implements Executor {
   public <T> CompletableFuture<T> relay(CompletableFuture<T> source, Runnable withdraw) {
     var copy = new WithdrawableFuture<T>(this, withdraw);
     Executor delivery = source.isDone() ? Runnable::run : this;
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         source, (value, failure) -> delivery.execute(() -> copy.deliver(value, failure)));
     return copy;
   }

@@ -49,7 +49,7 @@ final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
 
   private final DiskPathFailureCheck paths;
-  private final NewDiskAdmission incoming;
+  private final NewDiskFencingGuard incoming;
   private final Executor sequence;
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
@@ -96,7 +96,7 @@ final class ArrayMessageHandler implements MessageListener {
    * @param halt ends this node's cluster membership immediately
    */
   ArrayMessageHandler(
-      DiskPathFailureCheck paths, NewDiskAdmission incoming, Env env, Consumer<String> halt) {
+      DiskPathFailureCheck paths, NewDiskFencingGuard incoming, Env env, Consumer<String> halt) {
     this.paths = paths;
     this.incoming = incoming;
     this.halt = halt;
@@ -173,7 +173,7 @@ final class ArrayMessageHandler implements MessageListener {
       case MetadataUpdated _ -> told = true;
       case ClusterMessage.NewDisk(UUID device, int _) -> {
         if (assembled.filter(array -> array.mayChange(device)).isPresent()) {
-          return Answer.refused(NewDiskAdmission.WRITES_IN_FLIGHT);
+          return Answer.refused(NewDiskFencingGuard.WRITES_IN_FLIGHT);
         }
       }
       default -> {}

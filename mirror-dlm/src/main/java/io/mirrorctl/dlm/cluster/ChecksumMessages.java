@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.Application;
 import io.mirrorctl.dlm.message.ClusterMessage.BitmapResize;
@@ -98,10 +98,10 @@ final class ChecksumMessages {
   }
 
   /** Returns this node's answer to an application message. Unrecognized content is refused. */
-  static Answer answer(Application message, Supplier<ChecksumControl> array) {
+  static Answer answer(Application message, Supplier<PeerChecksumRequestHandler> array) {
     ByteBuffer content = message.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (content.remaining() == QUERY_BYTES && content.get(0) == QUERY) {
-      ChecksumControl checksums = array.get();
+      PeerChecksumRequestHandler checksums = array.get();
       return Short.toUnsignedInt(content.getShort(1)) == checksums.slot()
           ? reply(checksums, content.getLong(5), Short.toUnsignedInt(content.getShort(3)))
           : new Answer.Accepted();
@@ -112,7 +112,7 @@ final class ChecksumMessages {
     return Answer.refused(UNKNOWN);
   }
 
-  private static Answer reply(ChecksumControl checksums, long first, int count) {
+  private static Answer reply(PeerChecksumRequestHandler checksums, long first, int count) {
     if (first < 0 || count > MAX_BLOCKS) {
       return Answer.refused(UNKNOWN);
     }
@@ -124,7 +124,7 @@ final class ChecksumMessages {
     return Answer.refused("w%03x%s".formatted(unwritten, HexFormat.of().formatHex(mask)));
   }
 
-  private static Answer prepare(ChecksumControl checksums, long neededSectors) {
+  private static Answer prepare(PeerChecksumRequestHandler checksums, long neededSectors) {
     try {
       OptionalInt tooSmall = checksums.prepareChange(neededSectors);
       return tooSmall.isPresent()

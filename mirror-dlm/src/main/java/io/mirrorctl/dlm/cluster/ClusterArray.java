@@ -10,10 +10,10 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskLocator;
-import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -54,22 +54,22 @@ public final class ClusterArray implements Mirror {
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
-  /** The components of a clustered array; see {@link ArrayJoin}. */
+  /** The components of a clustered array; see {@link ClusteredArrayJoiner}. */
   record Parts(
       MirrorArray array,
       ArrayControl control,
       ClusterPort port,
       SyncThread sync,
       LockspaceChannel channel,
-      SlotLocks slots,
-      ArrayTokenLock token,
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
       MemberChangeCoordinator changes,
-      PathDiagnosis looks,
+      DiskPathFailureDiagnoser looks,
       ResyncPermits turns,
       DeadNodeTakeover takeover,
       ArrayMessageHandler inbox,
-      NewDiskAdmission incoming,
-      FailureStore failures,
+      NewDiskFencingGuard incoming,
+      DiskFailureRecordStore failures,
       Optional<ClusterRangeLockManager> ranges) {}
 
   private final Parts parts;
@@ -213,7 +213,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /** Returns the cluster's record of why the disks of this array failed. */
-  public FailureStore failureStore() {
+  public DiskFailureRecordStore failureStore() {
     return parts.failures();
   }
 
@@ -305,7 +305,7 @@ public final class ClusterArray implements Mirror {
     quiesce("is stopped");
     IOException failure;
     boolean clean;
-    try (ArrayTokenLock.Held held = parts.token().take()) {
+    try (ArrayChangeClusterLock.Held held = parts.token().take()) {
       parts.changes().settleIfInterrupted(held);
       failure = closeArray();
       clean =
@@ -314,8 +314,8 @@ public final class ClusterArray implements Mirror {
               && !parts.array().checksums().hasMarks();
       parts.inbox().close();
       if (clean) { // If the stop is not clean, the slot counts as in use until it is marked for
-                   // takeover.
-        parts.slots().publish(SlotLockValue.EMPTY);
+        // takeover.
+        parts.slots().publish(BitmapSlotLockValueBlock.EMPTY);
       }
     } finally {
       var _ = closeArray(); // Close the array even if the token could not be acquired.
@@ -430,7 +430,8 @@ public final class ClusterArray implements Mirror {
     parts.ranges().ifPresent(ranges -> ranges.end(name() + " was abandoned by this node: " + text));
     Future<?> limit =
         env.after(
-            ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not complete"));
+            ClusteredArrayJoiner.ANSWER_LIMIT,
+            () -> halt.accept(name() + ": member I/O does not complete"));
     parts.control().quiesce();
     parts.control().flush(); // Flush the disks that are still reachable.
     limit.cancel(false);

@@ -6,13 +6,13 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
-import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -115,11 +115,11 @@ final class ClusterArrayDevice implements BlockDevice {
   private static DeviceException clientException(
       IOException failure, Outlook outlook, boolean flushes) {
     return switch (outlook) {
-      case ELSEWHERE -> new RetryElsewhereException(IoFailure.GONE, failure);
+      case ELSEWHERE -> new RetryOnAnyNodeException(IoFailure.GONE, failure);
       case AGAIN ->
           flushes
               ? of(IoFailure.VOLATILE_LOSS, failure)
-              : new RetryElsewhereException(IoFailure.BUSY, failure);
+              : new RetryOnAnyNodeException(IoFailure.BUSY, failure);
       case NOBODY, LATER -> of(flushes ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
     };
   }
@@ -229,7 +229,7 @@ final class ClusterArrayDevice implements BlockDevice {
         exit.run();
         end();
         if (outcome instanceof Failed(DeviceException cause)) {
-          Background.onSuccess(
+          BackgroundTasks.onSuccess(
               outlookOf(cause),
               found ->
                   passed.ended(

@@ -39,8 +39,8 @@ final class ClusterChecksumCoordinator {
   private static final int MAX_ATTEMPTS = 80;
 
   private final Lockspace lockspace;
-  private final SlotLocks slots;
-  private final ArrayTokenLock token;
+  private final BitmapSlotLocks slots;
+  private final ArrayChangeClusterLock token;
   private final MemberChangeCoordinator changes;
   private final ArrayMessageHandler inbox;
   private final Env env;
@@ -55,8 +55,8 @@ final class ClusterChecksumCoordinator {
 
   ClusterChecksumCoordinator(
       Lockspace lockspace,
-      SlotLocks slots,
-      ArrayTokenLock token,
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
       MemberChangeCoordinator changes,
       ArrayMessageHandler inbox,
       Env env) {
@@ -86,7 +86,7 @@ final class ClusterChecksumCoordinator {
 
   /** Implements {@link ClusterPort#writtenBlocks}. */
   Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
-    try (ArrayTokenLock.Held held = token.take()) {
+    try (ArrayChangeClusterLock.Held held = token.take()) {
       var written = new BitSet();
       for (int at = 0; at < count; ) {
         int asked = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
@@ -124,7 +124,7 @@ final class ClusterChecksumCoordinator {
   }
 
   private boolean tryChange(long neededSectors, ClusterPort.Work work) throws IOException {
-    try (ArrayTokenLock.Held held = token.take()) {
+    try (ArrayChangeClusterLock.Held held = token.take()) {
       changes.settleIfInterrupted(held);
       if (!allMembersListen(held)) {
         return false;
@@ -150,7 +150,7 @@ final class ClusterChecksumCoordinator {
    * Returns whether all members of the lockspace receive proposals. A node that has just joined the
    * lockspace receives no proposals until it has held the token once.
    */
-  private boolean allMembersListen(ArrayTokenLock.Held held) throws IOException {
+  private boolean allMembersListen(ArrayChangeClusterLock.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
     return held.others().containsAll(slots.members());
   }

@@ -5,9 +5,9 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -17,7 +17,7 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * A ledger that counts the cluster joins of nodes that maintain the {@link InSyncRecord}.
+ * A ledger that counts the cluster joins of nodes that maintain the {@link InSyncDisksRecord}.
  * Incarnation numbers are consecutive, so the ledger can detect joins that it has not counted. An
  * uncounted join may come from a node of an earlier release, which can change an array's members
  * without updating the record.
@@ -49,7 +49,7 @@ final class ClusterJoinCounter {
      * Decodes an account. A damaged account is treated as empty, so its joins are attributed to an
      * earlier release.
      */
-    static Account decode(SharedRecord stored) {
+    static Account decode(ClusterTextRecord stored) {
       try {
         return TextRecordReader.read(
             stored.text(),
@@ -76,11 +76,11 @@ final class ClusterJoinCounter {
   record Summary(OptionalLong uncounted, Set<Integer> voters) {}
 
   private final Standing standing;
-  private final SharedRecords records;
+  private final ClusterTextRecordStore records;
 
   ClusterJoinCounter(Lockspace.Node node) {
     this.standing = node.standing();
-    this.records = new SharedRecords(node, "joins");
+    this.records = new ClusterTextRecordStore(node, "joins");
   }
 
   /** Counts this incarnation, unless it has been counted already. */
@@ -100,9 +100,9 @@ final class ClusterJoinCounter {
     String key = Integer.toString(node);
     RecordUpdateResult outcome;
     do {
-      Optional<SharedRecord> stored = Await.done(records.read(key), WHAT);
+      Optional<ClusterTextRecord> stored = Await.done(records.read(key), WHAT);
       Account next = change.apply(stored.map(Account::decode).orElse(Account.EMPTY));
-      OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
+      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
       outcome = Await.done(records.put(key, next.encode(), version), WHAT);
     } while (outcome instanceof RecordUpdateResult.Outdated);
   }

@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Arbiter;
+import io.mirrorctl.dlm.member.CoordinationStoreConnector;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.HaltCode;
@@ -25,9 +26,8 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.member.ServiceResult;
-import io.mirrorctl.dlm.member.StoreConnector;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -104,13 +104,13 @@ public final class ClusterNode implements AutoCloseable {
    * @param past the times after which earlier incarnations could no longer write
    */
   public record Self(
-      String cluster, String node, PostLeaseWriteRegistry late, PastIncarnations past) {
+      String cluster, String node, PostLeaseWriteRegistry late, PastIncarnationIoTracker past) {
 
     /**
      * Creates the state of a node that does not know when its earlier incarnations stopped writing.
      */
     public Self(String cluster, String node, PostLeaseWriteRegistry late) {
-      this(cluster, node, late, new PastIncarnations());
+      this(cluster, node, late, new PastIncarnationIoTracker());
     }
   }
 
@@ -150,7 +150,7 @@ public final class ClusterNode implements AutoCloseable {
   private final StorageFenceAgent disksFirst;
 
   /** The fences of the arrays that are in use. */
-  private final Set<ArrayFence> fences = new CopyOnWriteArraySet<>();
+  private final Set<DiskServerNodeFencer> fences = new CopyOnWriteArraySet<>();
 
   /** The epoch of the last reported view. */
   private volatile long epoch;
@@ -165,7 +165,7 @@ public final class ClusterNode implements AutoCloseable {
   private ClusterNode(
       Self self,
       MemberSettings settings,
-      Function<Loop, StoreConnector> servers,
+      Function<Loop, CoordinationStoreConnector> servers,
       Judges judges,
       PathPolicy paths,
       Env env,
@@ -212,7 +212,7 @@ public final class ClusterNode implements AutoCloseable {
   public static ClusterNode join(
       Self self,
       MemberSettings settings,
-      Function<Loop, StoreConnector> servers,
+      Function<Loop, CoordinationStoreConnector> servers,
       Judges judges,
       PathPolicy paths,
       Env env,
@@ -359,7 +359,8 @@ public final class ClusterNode implements AutoCloseable {
       Start start)
       throws IOException {
     var lease = new ArrayLease(gate, self.late());
-    return new ArrayJoin(this, name, devices, lease, options, coherence, finder, start).run();
+    return new ClusteredArrayJoiner(this, name, devices, lease, options, coherence, finder, start)
+        .run();
   }
 
   /**
@@ -439,12 +440,12 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Registers the fence of an array, so that dead nodes are fenced on its disks from now on. */
-  void guard(ArrayFence fence) {
+  void guard(DiskServerNodeFencer fence) {
     fences.add(fence);
   }
 
   /** Unregisters the fence of an array. */
-  void unguard(ArrayFence fence) {
+  void unguard(DiskServerNodeFencer fence) {
     fences.remove(fence);
   }
 
@@ -490,7 +491,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Registers an array, so that it halts when the node halts. */
-  void add(ClusterArray array, ArrayFence fence) throws IOException {
+  void add(ClusterArray array, DiskServerNodeFencer fence) throws IOException {
     array.onStop(() -> {
       unguard(fence);
       remove(array);

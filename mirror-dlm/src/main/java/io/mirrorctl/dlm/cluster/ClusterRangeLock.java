@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.SharedRanges.Visit;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.BlockingCallback;
 import io.mirrorctl.dlm.lock.Lock;
@@ -304,7 +304,7 @@ final class ClusterRangeLock {
     }
     if (asked
         .isPresent()) { // Yield the lock to another node even after this node has stopped using the
-                        // range.
+      // range.
       if (inside == 0) {
         boolean mayRead = held == LockMode.PW && asked.get().isCompatibleWith(LockMode.PR);
         request(mayRead ? LockMode.PR : LockMode.NL);
@@ -343,7 +343,7 @@ final class ClusterRangeLock {
     boolean givesUp = mode == LockMode.NL;
     lock = givesUp ? Optional.empty() : Optional.of(current);
     CompletableFuture<LockOutcome> asking = givesUp ? current.unlock() : current.convert(mode);
-    Background.onCompletion(asking, (outcome, failure) -> done(mode, outcome, failure));
+    BackgroundTasks.onCompletion(asking, (outcome, failure) -> done(mode, outcome, failure));
   }
 
   private void done(LockMode mode, LockOutcome outcome, Throwable failure) {

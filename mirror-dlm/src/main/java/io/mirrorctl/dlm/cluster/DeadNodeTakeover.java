@@ -37,11 +37,11 @@ final class DeadNodeTakeover {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
   private final Lockspace lockspace;
-  private final SlotLocks slots;
-  private final ArrayTokenLock token;
+  private final BitmapSlotLocks slots;
+  private final ArrayChangeClusterLock token;
   private final MemberChangeCoordinator changes;
   private final ArrayMessageHandler inbox;
-  private final ArrayFence fence;
+  private final DiskServerNodeFencer fence;
   private final ClusterChecksumCoordinator checksums;
   private final Env env;
   private final Executor sequence;
@@ -55,11 +55,11 @@ final class DeadNodeTakeover {
 
   DeadNodeTakeover(
       Lockspace lockspace,
-      SlotLocks slots,
-      ArrayTokenLock token,
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
       MemberChangeCoordinator changes,
       ArrayMessageHandler inbox,
-      ArrayFence fence,
+      DiskServerNodeFencer fence,
       ClusterChecksumCoordinator checksums,
       Env env) {
     this.lockspace = lockspace;
@@ -114,7 +114,7 @@ final class DeadNodeTakeover {
       if (stopped || inbox.control().isEmpty()) {
         return;
       }
-      try (ArrayTokenLock.Held held = token.take()) {
+      try (ArrayChangeClusterLock.Held held = token.take()) {
         Optional<ArrayControl> array = inbox.control();
         if (array.isPresent()) {
           changes.settleIfInterrupted(held);
@@ -180,7 +180,7 @@ final class DeadNodeTakeover {
   private void free(int slot, long generation) throws IOException {
     LeaveOutcome outcome =
         Await.done(
-            lockspace.takenOver(slot, generation, Set.of(SlotLockValue.resource(slot))),
+            lockspace.takenOver(slot, generation, Set.of(BitmapSlotLockValueBlock.resource(slot))),
             "freeing slot " + slot);
     if (!(outcome instanceof LeaveOutcome.Done)) {
       throw new IOException("slot %d was not freed: %s".formatted(slot, outcome));

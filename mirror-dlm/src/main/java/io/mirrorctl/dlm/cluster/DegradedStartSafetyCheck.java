@@ -5,9 +5,9 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -15,7 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that the {@link InSyncRecord} of an array is complete, so that the array may start
+ * A check that the {@link InSyncDisksRecord} of an array is complete, so that the array may start
  * degraded without an operator's consent. A superblock that matches the record is not proof enough.
  * Software that does not update the record may have failed that disk and written to the other
  * disks. The check covers three cases:
@@ -38,13 +38,13 @@ public final class DegradedStartSafetyCheck {
   private final Lockspace.Node node;
   private final UUID array;
   private final LocalInSyncRecordStore witness;
-  private final InSyncRegistry registry;
+  private final InSyncDiskRecordStore registry;
 
   public DegradedStartSafetyCheck(Lockspace.Node node, UUID array, LocalInSyncRecordStore witness) {
     this.node = node;
     this.array = array;
     this.witness = witness;
-    this.registry = new InSyncRegistry(node, array, new ClusterNode.Start(witness, false));
+    this.registry = new InSyncDiskRecordStore(node, array, new ClusterNode.Start(witness, false));
   }
 
   /** Removes an ejected node from the set of voters until the node joins again. */
@@ -56,9 +56,9 @@ public final class DegradedStartSafetyCheck {
   public void vote() throws IOException {
     String key = key(node.standing().node());
     String text = node.standing().incarnation() + "\n" + witness.load(array).orElse("");
-    Optional<SharedRecord> stored = Await.done(votes().read(key), WHAT);
-    if (!stored.map(SharedRecord::text).equals(Optional.of(text))) {
-      OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
+    Optional<ClusterTextRecord> stored = Await.done(votes().read(key), WHAT);
+    if (!stored.map(ClusterTextRecord::text).equals(Optional.of(text))) {
+      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
       RecordUpdateResult _ = Await.done(votes().put(key, text, version), WHAT);
     }
   }
@@ -75,12 +75,12 @@ public final class DegradedStartSafetyCheck {
    * @throws ArrayException if the record may be incomplete; the message gives the reason
    */
   public Set<UUID> currentDisks() throws IOException {
-    Optional<InSyncRecord> known = registry.current();
+    Optional<InSyncDisksRecord> known = registry.current();
     if (known.isEmpty() || known.get().seal().isEmpty()) {
       throw ArrayException.refused(
           "the array was stopped by an operator, or was last used with an earlier release or outside this cluster");
     }
-    InSyncRecord record = known.get();
+    InSyncDisksRecord record = known.get();
     ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();
     if (!joins.uncounted().equals(record.seal())) {
       throw ArrayException.refused("a node of an earlier release may have used the array");
@@ -109,21 +109,22 @@ public final class DegradedStartSafetyCheck {
    * backup would contain such votes too.
    */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
-    String text = Await.done(votes().read(key(voter)), WHAT).map(SharedRecord::text).orElse("");
+    String text =
+        Await.done(votes().read(key(voter)), WHAT).map(ClusterTextRecord::text).orElse("");
     int end = text.indexOf('\n');
     Long incarnation = Longs.tryParse(text.substring(0, Math.max(0, end)));
     if (incarnation == null || !node.standing().view().contains(incarnation)) {
       return Optional.empty();
     }
     try {
-      return Optional.of(InSyncRecord.decode(text.substring(end + 1)).members());
+      return Optional.of(InSyncDisksRecord.decode(text.substring(end + 1)).members());
     } catch (IllegalArgumentException missingOrDamaged) {
       return Optional.empty();
     }
   }
 
-  private SharedRecords votes() {
-    return new SharedRecords(node, "in-sync-votes");
+  private ClusterTextRecordStore votes() {
+    return new ClusterTextRecordStore(node, "in-sync-votes");
   }
 
   private String key(int voter) {

@@ -5,11 +5,11 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.MemberProber.Reachability;
+import io.mirrorctl.dlm.cluster.MemberDiskPathProber.Reachability;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
@@ -62,7 +62,7 @@ final class DiskPathFailureCheck {
   record Loss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
 
   private final PathPolicy policy;
-  private final MemberProber probes;
+  private final MemberDiskPathProber probes;
 
   /**
    * The members that this node has just failed to reach, with the causes. An entry is kept while a
@@ -76,7 +76,7 @@ final class DiskPathFailureCheck {
 
   DiskPathFailureCheck(PathPolicy policy, Env env) {
     this.policy = policy;
-    this.probes = new MemberProber(policy.limit(), env);
+    this.probes = new MemberDiskPathProber(policy.limit(), env);
   }
 
   /** Returns whether paths are checked at all. */
@@ -163,7 +163,8 @@ final class DiskPathFailureCheck {
    *     the array
    */
   @CanIgnoreReturnValue
-  Set<Integer> check(ArrayTokenLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
+  Set<Integer> check(
+      ArrayChangeClusterLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
       throws IOException {
     if (!policy.leaves() || held.others().isEmpty()) {
       return Set.of();
@@ -203,7 +204,7 @@ final class DiskPathFailureCheck {
    * reveal nothing new, and would prolong the stall.
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
-    return array.sessions(number).flatMap(LostSessionRecovery::lost).isPresent()
+    return array.sessions(number).flatMap(DiskServerSessionRecovery::lost).isPresent()
         && array.isUnresponsive(number);
   }
 
@@ -216,7 +217,11 @@ final class DiskPathFailureCheck {
 
   /** Asks the other nodes about a member, and returns whether any node can reach it. */
   private boolean askOtherNodes(
-      ArrayTokenLock.Held held, ArrayControl array, int number, String cause, boolean suspect)
+      ArrayChangeClusterLock.Held held,
+      ArrayControl array,
+      int number,
+      String cause,
+      boolean suspect)
       throws IOException {
     LOG.log(
         Level.WARNING,

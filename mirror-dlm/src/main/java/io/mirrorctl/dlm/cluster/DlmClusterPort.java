@@ -30,14 +30,14 @@ final class DlmClusterPort implements ClusterPort {
   static final String REDO = "atomic writes";
 
   private final Lockspace lockspace;
-  private final SlotLocks slots;
-  private final ArrayTokenLock token;
+  private final BitmapSlotLocks slots;
+  private final ArrayChangeClusterLock token;
   private final PendingTakeoverCounter deaths;
   private final ClusterRedoCoordinator redo;
   private final MemberChangeCoordinator changes;
-  private final InSyncRegistry registry;
+  private final InSyncDiskRecordStore registry;
   private final DiskPathFailureCheck paths;
-  private final PathDiagnosis looks;
+  private final DiskPathFailureDiagnoser looks;
   private final LostConnectionHandler ways;
   private final ResyncPermits turns;
   private final ClusterChecksumCoordinator checksums;
@@ -53,14 +53,14 @@ final class DlmClusterPort implements ClusterPort {
    */
   DlmClusterPort(
       Lockspace lockspace,
-      SlotLocks slots,
-      ArrayTokenLock token,
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
       PendingTakeoverCounter deaths,
       Runnable takeover,
       MemberChangeCoordinator changes,
-      InSyncRegistry registry,
+      InSyncDiskRecordStore registry,
       DiskPathFailureCheck paths,
-      PathDiagnosis looks,
+      DiskPathFailureDiagnoser looks,
       LostConnectionHandler ways,
       ResyncPermits turns,
       ClusterChecksumCoordinator checksums,

@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.cluster;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -59,10 +59,10 @@ final class LostConnectionHandler {
    * that disk.
    */
   private record Confirmed(
-      int number, LostSessionRecovery sessions, LostSession session, int slot) {}
+      int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
 
-  private final SlotLocks slots;
-  private final ArrayTokenLock token;
+  private final BitmapSlotLocks slots;
+  private final ArrayChangeClusterLock token;
   private final ArrayMessageHandler inbox;
   private final DiskPathFailureCheck paths;
   private final Store store;
@@ -71,8 +71,8 @@ final class LostConnectionHandler {
   private final Set<Integer> probing = ConcurrentHashMap.newKeySet();
 
   LostConnectionHandler(
-      SlotLocks slots,
-      ArrayTokenLock token,
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
       ArrayMessageHandler inbox,
       DiskPathFailureCheck paths,
       Store store,
@@ -90,7 +90,7 @@ final class LostConnectionHandler {
    * node. Blocks for at most a few seconds.
    */
   static Answer answer(Cut cut, ArrayControl array, DiskPathFailureCheck paths) {
-    Optional<LostSessionRecovery> sessions = array.sessions(cut.number());
+    Optional<DiskServerSessionRecovery> sessions = array.sessions(cut.number());
     if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
       // The requesting node may be the only one that can reach all data.
       return new Answer.Accepted();
@@ -110,7 +110,8 @@ final class LostConnectionHandler {
 
   private static Set<Integer> lostHere(ArrayControl array) {
     return array.receiving().stream()
-        .filter(number -> array.sessions(number).flatMap(LostSessionRecovery::lost).isPresent())
+        .filter(
+            number -> array.sessions(number).flatMap(DiskServerSessionRecovery::lost).isPresent())
         .collect(toImmutableSet());
   }
 
@@ -131,7 +132,7 @@ final class LostConnectionHandler {
   }
 
   private void probe(int number, Runnable confirmed) {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       boolean inUse =
           inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
@@ -169,7 +170,7 @@ final class LostConnectionHandler {
   }
 
   private void askWithToken() throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       Optional<ArrayControl> array = inbox.control();
       if (array.isPresent() && array.get().withAbandonedWrites().isEmpty() && allKnowCut()) {
@@ -195,12 +196,12 @@ final class LostConnectionHandler {
    * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
    * empty list if this node would still have to wait for some member while abandoning the array.
    */
-  private static List<Confirmed> cutAll(ArrayTokenLock.Held held, ArrayControl array)
+  private static List<Confirmed> cutAll(ArrayChangeClusterLock.Held held, ArrayControl array)
       throws IOException {
     List<Confirmed> all = new ArrayList<>();
     for (int number : array.receiving()) {
-      Optional<LostSessionRecovery> sessions = array.sessions(number);
-      Optional<LostSession> lost = sessions.flatMap(LostSessionRecovery::lost);
+      Optional<DiskServerSessionRecovery> sessions = array.sessions(number);
+      Optional<LostSession> lost = sessions.flatMap(DiskServerSessionRecovery::lost);
       if (lost.isPresent()) {
         Optional<Delivery.Refused> cut =
             held.propose(new Cut(number, lost.get())).filter(one -> one.reason().equals(CUT));

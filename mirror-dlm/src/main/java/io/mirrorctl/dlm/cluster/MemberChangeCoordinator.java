@@ -40,12 +40,12 @@ final class MemberChangeCoordinator {
    * The timeout for member I/O during a change of members, which equals the time that other nodes
    * have to reply. The timeout prevents a node whose I/O hangs from keeping the token.
    */
-  private static final Duration LIMIT = ArrayJoin.ANSWER_LIMIT;
+  private static final Duration LIMIT = ClusteredArrayJoiner.ANSWER_LIMIT;
 
-  private final ArrayTokenLock token;
+  private final ArrayChangeClusterLock token;
   private final ArrayMessageHandler inbox;
   private final DiskPathFailureCheck paths;
-  private final InSyncRegistry registry;
+  private final InSyncDiskRecordStore registry;
   private final Env env;
   private final Consumer<String> halt;
 
@@ -55,10 +55,10 @@ final class MemberChangeCoordinator {
    * @param halt halts this node immediately
    */
   MemberChangeCoordinator(
-      ArrayTokenLock token,
+      ArrayChangeClusterLock token,
       ArrayMessageHandler inbox,
       DiskPathFailureCheck paths,
-      InSyncRegistry registry,
+      InSyncDiskRecordStore registry,
       Env env,
       Consumer<String> halt) {
     this.token = token;
@@ -117,7 +117,7 @@ final class MemberChangeCoordinator {
   }
 
   private void transactWithToken(SetChange change) throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
       prepare(held);
       boolean made = false;
       while (!made && !change.isDone() && isPossible(held, change)) {
@@ -134,7 +134,7 @@ final class MemberChangeCoordinator {
    * Prepares a change: checks that this node still uses the array, and recovers any change that a
    * dead node left unfinished.
    */
-  private void prepare(ArrayTokenLock.Held held) throws IOException {
+  private void prepare(ArrayChangeClusterLock.Held held) throws IOException {
     paths.checkNotLost();
     if (inbox.control().isPresent()) {
       settle(held);
@@ -145,7 +145,8 @@ final class MemberChangeCoordinator {
    * Returns whether all nodes can access the incoming disks and agree to remove the departing
    * members.
    */
-  private boolean isPossible(ArrayTokenLock.Held held, SetChange change) throws IOException {
+  private boolean isPossible(ArrayChangeClusterLock.Held held, SetChange change)
+      throws IOException {
     List<Incoming> incoming =
         withTimeout("probing an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
@@ -174,8 +175,8 @@ final class MemberChangeCoordinator {
   }
 
   /** Returns whether all nodes can resize the array. */
-  private static boolean isPossible(ArrayTokenLock.Held held, SetChange change, BitmapGeometry next)
-      throws IOException {
+  private static boolean isPossible(
+      ArrayChangeClusterLock.Held held, SetChange change, BitmapGeometry next) throws IOException {
     Optional<Delivery.Refused> refused =
         held.propose(new BitmapResize(next.syncSizeSectors(), next.chunkSectors()));
     if (refused.isEmpty()) {
@@ -191,8 +192,8 @@ final class MemberChangeCoordinator {
     return false;
   }
 
-  private static Optional<Delivery.Refused> announce(ArrayTokenLock.Held held, Incoming member)
-      throws IOException {
+  private static Optional<Delivery.Refused> announce(
+      ArrayChangeClusterLock.Held held, Incoming member) throws IOException {
     for (DiskName part : DiskName.of(member.disk())) {
       Optional<Delivery.Refused> refused = held.propose(part);
       if (refused.isPresent()) {
@@ -204,7 +205,7 @@ final class MemberChangeCoordinator {
 
   /** Runs a task while holding the token. A timeout applies, because the task may perform I/O. */
   void exclusively(Work work) throws IOException {
-    try (ArrayTokenLock.Held held = token.takeAlone()) {
+    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
       prepare(held);
       runWithTimeout("writing to an incoming disk", work);
     }
@@ -214,7 +215,7 @@ final class MemberChangeCoordinator {
    * Performs the change of members. Returns false if another member has failed in the meantime and
    * the other nodes have not yet been asked about that member.
    */
-  private boolean apply(ArrayTokenLock.Held held, SetChange change) throws IOException {
+  private boolean apply(ArrayChangeClusterLock.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
       change.resume();
@@ -258,7 +259,9 @@ final class MemberChangeCoordinator {
    * asked again, because the member may have to stay in the array.
    */
   private static void holdOthers(
-      ArrayTokenLock.Held held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
+      ArrayChangeClusterLock.Held held,
+      Supplier<Hold> message,
+      Consumer<MemberFailureReport> listener)
       throws IOException {
     var known = new HashSet<Integer>();
     boolean news = true;
@@ -273,7 +276,8 @@ final class MemberChangeCoordinator {
    * Agrees on the set of members with the other nodes. If the members to be failed turn out to be
    * the last in-sync members, they stay in the array, and all nodes must wait for them to respond.
    */
-  private Committed agree(ArrayTokenLock.Held held, ArrayControl array, Set<Integer> failing)
+  private Committed agree(
+      ArrayChangeClusterLock.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
     var _ = hold(array, failing, true);
     Optional<Committed> agreed = withTimeout("agreeing on the members", () -> array.agree(failing));
@@ -309,7 +313,7 @@ final class MemberChangeCoordinator {
    * @return the final event count of the superblocks
    */
   private long publish(
-      ArrayTokenLock.Held held, Committed first, Task<Optional<Committed>> conclude)
+      ArrayChangeClusterLock.Held held, Committed first, Task<Optional<Committed>> conclude)
       throws IOException {
     Committed told = first;
     Optional<Committed> next = Optional.of(first);
@@ -323,7 +327,7 @@ final class MemberChangeCoordinator {
   }
 
   /** Recovers a change of members that a dead node left unfinished, if there is one. */
-  void settleIfInterrupted(ArrayTokenLock.Held held) throws IOException {
+  void settleIfInterrupted(ArrayChangeClusterLock.Held held) throws IOException {
     ReentrantLock alone = held.changing();
     alone.lock();
     try {
@@ -333,7 +337,7 @@ final class MemberChangeCoordinator {
     }
   }
 
-  private void settle(ArrayTokenLock.Held held) throws IOException {
+  private void settle(ArrayChangeClusterLock.Held held) throws IOException {
     if (!held.interrupted()) {
       return;
     }

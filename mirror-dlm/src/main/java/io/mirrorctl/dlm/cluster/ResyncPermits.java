@@ -59,7 +59,7 @@ final class ResyncPermits {
     }
   }
 
-  private final SlotLocks slots;
+  private final BitmapSlotLocks slots;
   private final BroadcastChannel channel;
   private final Lock lock;
 
@@ -83,7 +83,7 @@ final class ResyncPermits {
   /** Whether a repair on another node is waiting. */
   private volatile boolean wanted;
 
-  ResyncPermits(Lockspace lockspace, SlotLocks slots, BroadcastChannel channel) {
+  ResyncPermits(Lockspace lockspace, BitmapSlotLocks slots, BroadcastChannel channel) {
     this.slots = slots;
     this.channel = channel;
     this.lock = lockspace.lock(RESOURCE, mode -> wanted |= mode == LockMode.EX);
@@ -231,7 +231,7 @@ final class ResyncPermits {
   }
 
   private void broadcast(ClusterMessage message) throws IOException {
-    var _ = ArrayTokenLock.answers(message, channel.send(message).outcome());
+    var _ = ArrayChangeClusterLock.answers(message, channel.send(message).outcome());
   }
 
   /**
@@ -254,13 +254,14 @@ final class ResyncPermits {
         return;
       }
       announced = true;
-      slots.publish(new SlotLockValue(true, windows.stream().map(Window::range).toList()));
+      slots.publish(
+          new BitmapSlotLockValueBlock(true, windows.stream().map(Window::range).toList()));
       broadcast(new Resyncing(ResyncWindows.of(windows)));
     }
 
     private void finish() throws IOException {
       if (announced) {
-        slots.publish(new SlotLockValue(true, List.of()));
+        slots.publish(new BitmapSlotLockValueBlock(true, List.of()));
         broadcast(new ResyncFinished());
         announced = false;
       }

@@ -18,7 +18,7 @@ import java.util.concurrent.RejectedExecutionException;
 final class StorageFenceAgent implements FenceAgent {
   private static final System.Logger LOG = DlmLogger.of(StorageFenceAgent.class);
 
-  private final Collection<ArrayFence> arrays;
+  private final Collection<DiskServerNodeFencer> arrays;
   private final FenceAgent agent;
   private final Executor io;
 
@@ -29,7 +29,7 @@ final class StorageFenceAgent implements FenceAgent {
    *     change concurrently
    * @param agent the agent that is called once all disks have confirmed the fence
    */
-  StorageFenceAgent(Collection<ArrayFence> arrays, FenceAgent agent, Executor io) {
+  StorageFenceAgent(Collection<DiskServerNodeFencer> arrays, FenceAgent agent, Executor io) {
     this.arrays = arrays;
     this.agent = agent;
     this.io = io;
@@ -71,7 +71,7 @@ final class StorageFenceAgent implements FenceAgent {
 
   private Answer fenceAtDisks(Incarnation victim) {
     Answer answer = new Answer.Fenced();
-    for (ArrayFence array : arrays) {
+    for (DiskServerNodeFencer array : arrays) {
       try {
         array.fence(victim);
       } catch (IOException e) {

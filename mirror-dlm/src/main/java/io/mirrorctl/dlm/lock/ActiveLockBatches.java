@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
@@ -42,9 +42,9 @@ final class ActiveLockBatches {
       return ended(over.get());
     }
     CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
-    eachLock(steps, CachedGrant::leave);
+    eachLock(steps, CachedExclusiveLockGrant::leave);
     member.onLoop(() -> {
-      eachLock(steps, CachedGrant::arrived);
+      eachLock(steps, CachedExclusiveLockGrant::arrived);
       Optional<RuntimeException> wrong =
           member.over().isEmpty() ? validationError(steps) : Optional.empty();
       if (wrong.isPresent()) {
@@ -57,16 +57,16 @@ final class ActiveLockBatches {
         works.add(
             new LockOperationBatch.Work(
                 lock,
-                new LockOp.Acquire(step.request()),
+                new LockRecordOperation.Acquire(step.request()),
                 number(
                     step.request(), mayKeep && member.keptLocks().mayKeep(lock, step.request()))));
       }
-      Background.onSuccess(begin(works), outcome::complete);
+      BackgroundTasks.onSuccess(begin(works), outcome::complete);
     });
     return outcome;
   }
 
-  private static void eachLock(List<Step> steps, Consumer<CachedGrant> action) {
+  private static void eachLock(List<Step> steps, Consumer<CachedExclusiveLockGrant> action) {
     for (Step step : steps) {
       if (step.lock() instanceof HeldLock lock) {
         action.accept(lock.kept());
@@ -76,8 +76,8 @@ final class ActiveLockBatches {
 
   private long number(LockRequest request, boolean mayKeep) {
     long number = next();
-    number = mayKeep ? RequestIdFlags.mayBeKept(number) : number;
-    return request.noQueue() ? RequestIdFlags.doesNotWait(number) : number;
+    number = mayKeep ? LockRequestIdFlags.mayBeKept(number) : number;
+    return request.noQueue() ? LockRequestIdFlags.doesNotWait(number) : number;
   }
 
   /** Returns the ID for a new request. */
@@ -165,7 +165,7 @@ final class ActiveLockBatches {
     }
     LockMode mode = step.request().mode();
     if (step.request().value().isPresent()
-        && before.filter(from -> GrantQueue.writes(from, mode)).isEmpty()) {
+        && before.filter(from -> LockGrantRules.writes(from, mode)).isEmpty()) {
       return Optional.of(
           new IllegalArgumentException(
               "lock %s: a conversion from %s to %s cannot write the value block"

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreException;
@@ -21,7 +21,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */
-  static final int ABSENT = EntryVersions.NONE;
+  static final int ABSENT = EntryVersionArithmetic.NONE;
 
   /** A decoder for the stored bytes. */
   interface Decoder<T> {
@@ -90,7 +90,7 @@ final class CachedStoreEntry<T> {
   boolean isFresh() {
     return wasRead
         && invalidationsRead == invalidations
-        && !EntryVersions.isBefore(version, atLeast);
+        && !EntryVersionArithmetic.isBefore(version, atLeast);
   }
 
   boolean wasRead() {
@@ -99,7 +99,9 @@ final class CachedStoreEntry<T> {
 
   /** Records that a change was reported. */
   void changed() {
-    atLeast = EntryVersions.next(EntryVersions.isBefore(atLeast, version) ? version : atLeast);
+    atLeast =
+        EntryVersionArithmetic.next(
+            EntryVersionArithmetic.isBefore(atLeast, version) ? version : atLeast);
   }
 
   /** Marks the copy as stale, because changes may have been missed. */
@@ -111,7 +113,7 @@ final class CachedStoreEntry<T> {
   void wrote(T next) {
     writes++;
     content = next;
-    version = EntryVersions.next(version);
+    version = EntryVersionArithmetic.next(version);
     wasRead = true;
     invalidationsRead = invalidations;
   }
@@ -144,7 +146,7 @@ final class CachedStoreEntry<T> {
           take(entry, writes != writesBefore);
           invalidationsRead = Math.max(invalidationsRead, doubtsBefore);
           if (invalidationsRead != invalidations
-              || (EntryVersions.isBefore(version, atLeast) && mayRepeat)) {
+              || (EntryVersionArithmetic.isBefore(version, atLeast) && mayRepeat)) {
             read(invalidationsRead != invalidations);
           } else {
             atLeast = version;
@@ -158,7 +160,7 @@ final class CachedStoreEntry<T> {
 
   private void take(Optional<StoreEntry> entry, boolean mayBeOlder) {
     int found = entry.map(StoreEntry::version).orElse(ABSENT);
-    if (mayBeOlder && EntryVersions.isBefore(found, version)) {
+    if (mayBeOlder && EntryVersionArithmetic.isBefore(found, version)) {
       return;
     }
     try {

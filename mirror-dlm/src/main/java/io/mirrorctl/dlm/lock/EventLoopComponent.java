@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Throwables;
 import com.google.common.collect.Maps;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
@@ -88,7 +88,7 @@ abstract class EventLoopComponent {
    * @param unknown runs if it is unknown whether the commit was applied
    */
   final <T> void onResult(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         future,
         (answer, failure) ->
             guarded(() -> {

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
 import io.mirrorctl.dlm.store.Bytes;
@@ -20,8 +20,8 @@ final class HeldLock implements Lock {
   private final String resource;
   private final Optional<BlockingCallback> blocking;
   private final CachedStoreEntry<LockRecord> record;
-  private final OnDemandWatch watching;
-  private final CachedGrant kept = new CachedGrant(this);
+  private final OnDemandStoreWatch watching;
+  private final CachedExclusiveLockGrant kept = new CachedExclusiveLockGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
   /**
@@ -44,7 +44,7 @@ final class HeldLock implements Lock {
     this.blocking = blocking;
     String path = member.paths().resource(resource);
     record = new CachedStoreEntry<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
-    watching = new OnDemandWatch(member, path, this::changed, this::watchIsInPlace);
+    watching = new OnDemandStoreWatch(member, path, this::changed, this::watchIsInPlace);
   }
 
   @Override
@@ -93,7 +93,7 @@ final class HeldLock implements Lock {
 
   @Override
   public void convert(LockRequest request, Consumer<LockOutcome> done) {
-    Background.onSuccess(
+    BackgroundTasks.onSuccess(
         convert(request),
         outcome -> member.onLoop(() -> member.runCallback(() -> done.accept(outcome))));
   }
@@ -152,7 +152,7 @@ final class HeldLock implements Lock {
     if (run.isPresent()) {
       CompletableFuture<RunOutcome> first = run.get().outcome();
       run.get().cancel();
-      Background.onSuccess(first, _ -> unlock(value, done));
+      BackgroundTasks.onSuccess(first, _ -> unlock(value, done));
       return;
     }
     kept.arrived();
@@ -161,7 +161,7 @@ final class HeldLock implements Lock {
           new IllegalStateException("lock %s was unlocked".formatted(resource)));
     } else if (value.isPresent()
         && member.over().isEmpty()
-        && granted.filter(GrantQueue::isWriting).isEmpty()) {
+        && granted.filter(LockGrantRules::isWriting).isEmpty()) {
       done.completeExceptionally(
           new IllegalArgumentException(
               "lock %s is held in mode %s, but writing the value block requires PW or EX"
@@ -169,13 +169,13 @@ final class HeldLock implements Lock {
     } else {
       unlocking = true;
       guaranteedMode = Optional.empty();
-      Background.onSuccess(
+      BackgroundTasks.onSuccess(
           member
               .runs()
               .begin(
                   List.of(
                       new LockOperationBatch.Work(
-                          this, new LockOp.Unlock(value), member.runs().next()))),
+                          this, new LockRecordOperation.Unlock(value), member.runs().next()))),
           outcome -> done.complete(outcome.last()));
     }
   }
@@ -196,7 +196,7 @@ final class HeldLock implements Lock {
     }
   }
 
-  OnDemandWatch watching() {
+  OnDemandStoreWatch watching() {
     return watching;
   }
 
@@ -204,7 +204,7 @@ final class HeldLock implements Lock {
    * Returns the cached grant, which allows the lock to be converted locally, without the event
    * loop.
    */
-  CachedGrant kept() {
+  CachedExclusiveLockGrant kept() {
     return kept;
   }
 
@@ -222,11 +222,11 @@ final class HeldLock implements Lock {
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
     return isKept()
-        ? GrantQueue.apply(
+        ? LockGrantRules.apply(
                 now,
                 member.owner(),
                 member.runs().next(),
-                new LockOp.Acquire(LockRequest.to(LockMode.NL)),
+                new LockRecordOperation.Acquire(LockRequest.to(LockMode.NL)),
                 member.wallMillis())
             .record()
         : now;
@@ -309,7 +309,7 @@ final class HeldLock implements Lock {
   }
 
   private boolean isWriting() {
-    return granted.filter(GrantQueue::isWriting).isPresent();
+    return granted.filter(LockGrantRules::isWriting).isPresent();
   }
 
   /** Returns whether other owners were waiting when the lock was last held in PW or EX. */

@@ -65,7 +65,7 @@ final class LockCache {
     if (!begun || lock.isCommitting()) {
       return; // The commit in flight may release the lock.
     }
-    CachedGrant grant = lock.kept();
+    CachedExclusiveLockGrant grant = lock.kept();
     LockRecord record = lock.record().content();
     if (!grant.isIn(record)) {
       forget(lock);
@@ -117,7 +117,7 @@ final class LockCache {
     return record.entries().stream()
         .anyMatch(entry ->
             entry.state().wantedMode().isPresent()
-                && RequestIdFlags.hasNoWaitFlag(entry.request()));
+                && LockRequestIdFlags.hasNoWaitFlag(entry.request()));
   }
 
   /**
@@ -145,7 +145,9 @@ final class LockCache {
           Optional.of(
               member
                   .loop()
-                  .after(CachedGrant.REUSE_WINDOW, () -> member.guarded(this::evictIdleLocks)));
+                  .after(
+                      CachedExclusiveLockGrant.REUSE_WINDOW,
+                      () -> member.guarded(this::evictIdleLocks)));
     }
   }
 
@@ -182,7 +184,7 @@ final class LockCache {
             && !lock.isCommitting()
             && lock.kept().isIn(lock.record().content())) {
           LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;
-          var ask = new LockOp.Acquire(LockRequest.to(inUse));
+          var ask = new LockRecordOperation.Acquire(LockRequest.to(inUse));
           works.add(new LockOperationBatch.Work(lock, ask, member.runs().next()));
         }
       }

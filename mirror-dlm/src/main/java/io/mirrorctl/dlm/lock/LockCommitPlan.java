@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -27,13 +27,13 @@ final class LockCommitPlan {
    */
   private Optional<HeldLock> refused = Optional.empty();
 
-  private GrantQueue.Outcome last = GrantQueue.Outcome.GRANTED;
+  private LockGrantRules.Outcome last = LockGrantRules.Outcome.GRANTED;
   private Bytes noteBefore = Bytes.EMPTY;
 
   LockCommitPlan(LockspaceMember member, List<LockOperationBatch.Work> works) {
     this.member = member;
     for (LockOperationBatch.Work work : works) {
-      if (last != GrantQueue.Outcome.GRANTED) {
+      if (last != LockGrantRules.Outcome.GRANTED) {
         break;
       }
       add(work);
@@ -46,10 +46,10 @@ final class LockCommitPlan {
     HeldLock lock = work.lock();
     LockRecord before =
         changed.containsKey(lock) ? changed.get(lock) : lock.recordWithoutCachedGrant();
-    GrantQueue.Result result = apply(before, work, work.op());
-    if (result.outcome() == GrantQueue.Outcome.BUSY && mayBeOnlyCached(before)) {
+    LockGrantRules.Result result = apply(before, work, work.op());
+    if (result.outcome() == LockGrantRules.Outcome.BUSY && mayBeOnlyCached(before)) {
       noteBefore = before.of(member.owner()).map(Entry::note).orElse(Bytes.EMPTY);
-      result = apply(before, work, ((LockOp.Acquire) work.op()).waiting());
+      result = apply(before, work, ((LockRecordOperation.Acquire) work.op()).waiting());
     }
     last = result.outcome();
     if (!result.record().equals(before)) {
@@ -58,14 +58,16 @@ final class LockCommitPlan {
     }
     switch (last) {
       case GRANTED ->
-          grants.add(grant(result.record(), EntryVersions.next(lock.record().version()), member));
+          grants.add(
+              grant(result.record(), EntryVersionArithmetic.next(lock.record().version()), member));
       case BUSY, DEADLOCK -> refused = Optional.of(lock);
       default -> {}
     }
   }
 
-  private GrantQueue.Result apply(LockRecord before, LockOperationBatch.Work work, LockOp op) {
-    return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
+  private LockGrantRules.Result apply(
+      LockRecord before, LockOperationBatch.Work work, LockRecordOperation op) {
+    return LockGrantRules.apply(before, member.owner(), work.id(), op, member.wallMillis());
   }
 
   /**
@@ -73,7 +75,7 @@ final class LockCommitPlan {
    * uses it.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
-    return RequestIdFlags.mayBeUnused(record, member.owner())
+    return LockRequestIdFlags.mayBeUnused(record, member.owner())
         && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
   }
 
@@ -98,7 +100,7 @@ final class LockCommitPlan {
   }
 
   /** Returns the outcome of the last operation that was attempted. */
-  GrantQueue.Outcome last() {
+  LockGrantRules.Outcome last() {
     return last;
   }
 
@@ -138,8 +140,9 @@ final class LockCommitPlan {
       boolean mayBlock =
           lock.hasBlockingCallback() && !state.equals(new LockRecord.State.Granted(LockMode.NL));
       boolean mayBeWaitedFor =
-          lock.isContended() && state.heldMode().filter(GrantQueue::isWriting).isPresent();
-      boolean mayBeKept = record.of(member.owner()).filter(RequestIdFlags::mayBeUnused).isPresent();
+          lock.isContended() && state.heldMode().filter(LockGrantRules::isWriting).isPresent();
+      boolean mayBeKept =
+          record.of(member.owner()).filter(LockRequestIdFlags::mayBeUnused).isPresent();
       LockMode held = state.heldMode().orElse(LockMode.NL);
       // A queued request may be granted before this node is notified.
       lock.changes(state.wantedMode().map(held::common).orElse(held));
@@ -189,10 +192,11 @@ final class LockCommitPlan {
     Map.Entry<HeldLock, LockOperationBatch.Work> one = lastWork.entrySet().iterator().next();
     Optional<Entry> entry = one.getKey().record().content().of(member.owner());
     return switch (one.getValue().op()) {
-      case LockOp.Unlock _ -> entry.isEmpty();
-      case LockOp.Cancel _, LockOp.Withdraw _ ->
+      case LockRecordOperation.Unlock _ -> entry.isEmpty();
+      case LockRecordOperation.Cancel _, LockRecordOperation.Withdraw _ ->
           entry.isEmpty() || entry.get().request() == one.getValue().id();
-      case LockOp.Acquire _ -> entry.isPresent() && entry.get().request() == one.getValue().id();
+      case LockRecordOperation.Acquire _ ->
+          entry.isPresent() && entry.get().request() == one.getValue().id();
     };
   }
 }

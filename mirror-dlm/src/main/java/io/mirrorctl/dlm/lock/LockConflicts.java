@@ -25,7 +25,7 @@ final class LockConflicts {
       if (held.isPresent()
           && wanted.isPresent()
           && !entry.owner().equals(owner)
-          && !RequestIdFlags.hasNoWaitFlag(entry.request())
+          && !LockRequestIdFlags.hasNoWaitFlag(entry.request())
           && !wanted.get().isCompatibleWith(held.get())
           && (highest == null || wanted.get().compareTo(highest.mode()) > 0)) {
         highest = new Wanted(wanted.get(), entry.owner(), entry.request());

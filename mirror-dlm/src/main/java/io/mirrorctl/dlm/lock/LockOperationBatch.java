@@ -40,7 +40,7 @@ final class LockOperationBatch {
    *
    * @param id an ID that increases with every operation of this member
    */
-  record Work(HeldLock lock, LockOp op, long id) {}
+  record Work(HeldLock lock, LockRecordOperation op, long id) {}
 
   private final LockspaceMember member;
   private final List<Work> works;
@@ -114,14 +114,14 @@ final class LockOperationBatch {
     if (queued
         && cancel.isEmpty()
         && works.get(next).id() == asked
-        && RequestIdFlags.hasNoWaitFlag(asked)) {
+        && LockRequestIdFlags.hasNoWaitFlag(asked)) {
       whyCancelled = new LockOutcome.Busy();
       withdraw();
     }
   }
 
   private boolean isUnlock() {
-    return works.getFirst().op() instanceof LockOp.Unlock;
+    return works.getFirst().op() instanceof LockRecordOperation.Unlock;
   }
 
   /** Ends the run once any commit in flight has completed. */
@@ -173,10 +173,10 @@ final class LockOperationBatch {
 
   private Work cancellation() {
     Work queues = works.get(next);
-    LockOp op =
-        RequestIdFlags.hasNoWaitFlag(queues.id())
-            ? new LockOp.Withdraw(noteBefore)
-            : new LockOp.Cancel();
+    LockRecordOperation op =
+        LockRequestIdFlags.hasNoWaitFlag(queues.id())
+            ? new LockRecordOperation.Withdraw(noteBefore)
+            : new LockRecordOperation.Cancel();
     return new Work(queues.lock(), op, cancel.orElseThrow());
   }
 
@@ -254,7 +254,7 @@ final class LockOperationBatch {
       case QUEUED -> {
         noteBefore = attempt.noteBefore();
         long asked = works.get(next).id();
-        if (RequestIdFlags.hasNoWaitFlag(asked)) {
+        if (LockRequestIdFlags.hasNoWaitFlag(asked)) {
           var _ =
               member.loop().after(PROBE_TIMEOUT, () -> member.guarded(() -> withdrawIfBusy(asked)));
         }
@@ -263,7 +263,7 @@ final class LockOperationBatch {
     }
     if (abandoned.isPresent()) {
       end(abandoned.get());
-    } else if (queued && cancel.isPresent() && attempt.last() == GrantQueue.Outcome.QUEUED) {
+    } else if (queued && cancel.isPresent() && attempt.last() == LockGrantRules.Outcome.QUEUED) {
       start();
     }
     attempt.locks().forEach(HeldLock::follow);
@@ -309,7 +309,7 @@ final class LockOperationBatch {
       } else {
         start();
       }
-    } else if (!RequestIdFlags.mayBeUnused(lock.record().content(), member.owner())) {
+    } else if (!LockRequestIdFlags.mayBeUnused(lock.record().content(), member.owner())) {
       withdrawIfBusy(works.get(next).id());
     }
   }

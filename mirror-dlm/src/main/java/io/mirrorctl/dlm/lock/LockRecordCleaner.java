@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
@@ -122,7 +122,8 @@ final class LockRecordCleaner {
   }
 
   private static boolean needsRecreation(int version) {
-    return version != EntryVersions.NONE && EntryVersions.changes(version) >= MAX_CHANGES;
+    return version != EntryVersionArithmetic.NONE
+        && EntryVersionArithmetic.changes(version) >= MAX_CHANGES;
   }
 
   /** Returns whether all members are known to apply the {@link GrantNumberBaseCodec}. */
@@ -295,7 +296,7 @@ final class LockRecordCleaner {
         if (member.isEnded()) {
           return;
         }
-        highest = Math.max(highest, EntryVersions.changes(removed.orElse(0)));
+        highest = Math.max(highest, EntryVersionArithmetic.changes(removed.orElse(0)));
       }
     }
     if (changes.isEmpty()) {
@@ -324,13 +325,13 @@ final class LockRecordCleaner {
   }
 
   private void commit(int version, long highest, List<StoreOp> changes, Set<String> names) {
-    ViewRecord now = follower.now();
+    LockspaceMembershipRecord now = follower.now();
     boolean room = isReservationDue();
     CachedStoreEntry<Long> numbers = follower.numbers();
     long next = numbers.content() + highest + 1 + (room ? RESERVED_NUMBERS : 0);
     List<StoreOp> ops = new ArrayList<>();
     ops.add(member.standing().check());
-    ops.add(new StoreOp.Put(follower.tracked().path(), ViewRecordCodec.encode(now), version));
+    ops.add(new StoreOp.Put(follower.tracked().path(), LockspaceViewCodec.encode(now), version));
     ops.add(numbers.write(GrantNumberBaseCodec.encode(next)));
     ops.addAll(changes);
     member.commit(

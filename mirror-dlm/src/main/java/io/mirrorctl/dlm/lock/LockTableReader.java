@@ -39,7 +39,7 @@ final class LockTableReader {
   }
 
   private CompletableFuture<LockspaceView> view() {
-    return CachedStoreEntry.once(store, paths.view(), ViewRecordCodec::decode)
+    return CachedStoreEntry.once(store, paths.view(), LockspaceViewCodec::decode)
         .thenApply(view -> view.orElseThrow().toView());
   }
 

@@ -45,19 +45,19 @@ final class LockspaceJoin {
   }
 
   private void step() {
-    ViewRecord now = follower.now();
+    LockspaceMembershipRecord now = follower.now();
     if (follower.tracked().version() == CachedStoreEntry.ABSENT) {
       createLockspace(now.joined(0, node, incarnation));
       return;
     }
-    new ViewChange(member, follower, this::next, this::done).start();
+    new LockspaceViewUpdate(member, follower, this::next, this::done).start();
   }
 
   /**
    * Returns the reason why this node's settings are rejected, if any. The first node to join fixes
    * the lockspace's settings for all later nodes.
    */
-  private Optional<JoinOutcome> refusal(ViewRecord now) {
+  private Optional<JoinOutcome> refusal(LockspaceMembershipRecord now) {
     if (now.isDeserted(member::isGone)) {
       return Optional.empty();
     }
@@ -82,7 +82,7 @@ final class LockspaceJoin {
    * confirmed that the cached view is current. Otherwise, this node could be refused because of a
    * member that has already left.
    */
-  private Optional<ViewRecord> next(ViewRecord now) {
+  private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
       return Optional.empty();
     }
@@ -92,7 +92,8 @@ final class LockspaceJoin {
     if (!now.dead(member::isGone).isEmpty()) {
       return Optional.empty(); // The dead members must be purged first.
     }
-    ViewRecord settled = now.isDeserted(member::isGone) ? now.withSettings(settings) : now;
+    LockspaceMembershipRecord settled =
+        now.isDeserted(member::isGone) ? now.withSettings(settings) : now;
     if (!takesOver && settled.lowestFree().isEmpty()) {
       OptionalInt longest = settled.longestWaiting();
       settled = longest.isPresent() ? settled.freed(longest.getAsInt()) : settled;
@@ -106,14 +107,14 @@ final class LockspaceJoin {
    * a takeover, the lockspace has no member that could take them over. In that case, this node gets
    * slot 0 and inherits the unfinished work of the slot's previous member.
    */
-  private static OptionalInt chooseSlot(ViewRecord now) {
+  private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
     OptionalInt free = now.lowestFree();
     List<SlotState> slots = now.slots();
     boolean abandoned = slots.stream().allMatch(SlotState.NeedsTakeover.class::isInstance);
     return abandoned ? OptionalInt.of(0) : free;
   }
 
-  private void done(ViewRecord now) {
+  private void done(LockspaceMembershipRecord now) {
     OptionalInt slot = now.slotOf(incarnation);
     Optional<JoinOutcome> refusal = refusal(now);
     if (slot.isEmpty() && refusal.isPresent()) {
@@ -132,23 +133,23 @@ final class LockspaceJoin {
     }
     long generation =
         now.log().stream()
-            .filter(event -> event.kind() == ViewRecord.Kind.JOINED)
+            .filter(event -> event.kind() == LockspaceMembershipRecord.Kind.JOINED)
             .filter(event -> event.incarnation() == incarnation)
-            .mapToLong(ViewRecord.Event::generation)
+            .mapToLong(LockspaceMembershipRecord.Event::generation)
             .max()
             .orElse(now.generation());
     member.joined(slot.getAsInt(), generation);
   }
 
   /** Creates the lockspace, with this node in its first slot. */
-  private void createLockspace(ViewRecord first) {
+  private void createLockspace(LockspaceMembershipRecord first) {
     LockspaceZnodes paths = member.paths();
     List<StoreOp> ops =
         List.of(
             member.standing().check(),
             create(paths.home(), Bytes.EMPTY),
             create(paths.locks(), Bytes.EMPTY),
-            create(paths.view(), ViewRecordCodec.encode(first)));
+            create(paths.view(), LockspaceViewCodec.encode(first)));
     member.commit(
         ops,
         "joining lockspace " + member.name(),

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -47,11 +47,11 @@ final class LockspaceLeaveProcedure {
     for (HeldLock lock : batch) {
       LockRecord record = lock.record().content();
       LockRecord without =
-          GrantQueue.apply(
+          LockGrantRules.apply(
                   record,
                   member.owner(),
                   member.runs().next(),
-                  new LockOp.Unlock(Optional.empty()),
+                  new LockRecordOperation.Unlock(Optional.empty()),
                   member.wallMillis())
               .record();
       if (!without.equals(record)) {
@@ -70,7 +70,10 @@ final class LockspaceLeaveProcedure {
           left.forEach((lock, record) ->
               member
                   .sweep()
-                  .wrote(lock.resource(), record, EntryVersions.next(lock.record().version())));
+                  .wrote(
+                      lock.resource(),
+                      record,
+                      EntryVersionArithmetic.next(lock.record().version())));
           unlock(from + BATCH);
         },
         refused -> {

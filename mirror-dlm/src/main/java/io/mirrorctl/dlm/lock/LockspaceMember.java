@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
@@ -149,7 +149,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
 
   private void vacate(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
     long incarnation = owner.incarnation();
-    new ViewChange(
+    new LockspaceViewUpdate(
             this,
             follower,
             now ->
@@ -168,7 +168,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
         .start();
   }
 
-  private boolean waitsForTakeover(ViewRecord now) {
+  private boolean waitsForTakeover(LockspaceMembershipRecord now) {
     return now.slots().get(owner.slot()) instanceof SlotState.NeedsTakeover gone
         && gone.incarnation() == owner.incarnation();
   }
@@ -194,15 +194,16 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   /**
    * Changes the view as a member.
    *
-   * @param next computes the new view, as in {@link ViewChange}
+   * @param next computes the new view, as in {@link LockspaceViewUpdate}
    * @param zeroed resources whose value blocks become zero and valid in the same commit
    */
   private CompletableFuture<LeaveOutcome> change(
-      Function<ViewRecord, Optional<ViewRecord>> next, Set<String> zeroed) {
+      Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> next,
+      Set<String> zeroed) {
     CompletableFuture<LeaveOutcome> outcome = new CompletableFuture<>();
     onLoopUnlessEnded(() -> {
       if (begin(outcome)) {
-        new ViewChange(
+        new LockspaceViewUpdate(
                 this,
                 follower,
                 next,
@@ -239,7 +240,8 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
         .thenApply(LeaveOutcome.Done.class::isInstance);
   }
 
-  private static boolean isAgreed(ViewRecord now, String parameter, Optional<String> text) {
+  private static boolean isAgreed(
+      LockspaceMembershipRecord now, String parameter, Optional<String> text) {
     return Optional.ofNullable(now.parameters().get(parameter)).equals(text);
   }
 
@@ -362,7 +364,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
 
   /** Returns the grant number for a grant that appears in the given version of a lock record. */
   long number(int version) {
-    return follower.numbers().content() + EntryVersions.changes(version);
+    return follower.numbers().content() + EntryVersionArithmetic.changes(version);
   }
 
   /**
@@ -443,7 +445,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /** Publishes a view that has just been read. */
-  void publishView(ViewRecord now) {
+  void publishView(LockspaceMembershipRecord now) {
     view = now.toView();
   }
 

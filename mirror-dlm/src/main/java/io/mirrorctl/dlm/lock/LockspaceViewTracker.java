@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.lock.ViewRecord.Event;
+import io.mirrorctl.dlm.lock.LockspaceMembershipRecord.Event;
 import java.util.List;
 
 /** Tracks the lockspace's view, and reports its events to the listener in order. */
@@ -10,10 +10,10 @@ final class LockspaceViewTracker {
 
   private final LockspaceMember member;
   private final LockspaceListener listener;
-  private final CachedStoreEntry<ViewRecord> view;
+  private final CachedStoreEntry<LockspaceMembershipRecord> view;
   private final CachedStoreEntry<Long> numbers;
-  private final OnDemandWatch watching;
-  private final LockPurge recovery;
+  private final OnDemandStoreWatch watching;
+  private final DeadMemberLockPurger recovery;
   private long delivered = Long.MAX_VALUE;
   private long prepared;
   private boolean delivering;
@@ -32,18 +32,21 @@ final class LockspaceViewTracker {
     this.listener = listener;
     view =
         new CachedStoreEntry<>(
-            member, member.paths().view(), ViewRecordCodec::decode, ViewRecord.first(settings));
+            member,
+            member.paths().view(),
+            LockspaceViewCodec::decode,
+            LockspaceMembershipRecord.first(settings));
     numbers =
         new CachedStoreEntry<>(member, member.paths().numbers(), GrantNumberBaseCodec::decode, 0L);
-    watching = new OnDemandWatch(member, view.path(), this::changed, this::refresh);
-    recovery = new LockPurge(member, this);
+    watching = new OnDemandStoreWatch(member, view.path(), this::changed, this::refresh);
+    recovery = new DeadMemberLockPurger(member, this);
   }
 
-  CachedStoreEntry<ViewRecord> tracked() {
+  CachedStoreEntry<LockspaceMembershipRecord> tracked() {
     return view;
   }
 
-  ViewRecord now() {
+  LockspaceMembershipRecord now() {
     return view.content();
   }
 
@@ -86,7 +89,7 @@ final class LockspaceViewTracker {
   }
 
   /** Records the view that this node's commit has written. */
-  void wrote(ViewRecord next) {
+  void wrote(LockspaceMembershipRecord next) {
     boolean known = numbersOf == view.version();
     view.wrote(next);
     numbersOf = known ? view.version() : UNKNOWN;
@@ -156,7 +159,7 @@ final class LockspaceViewTracker {
   }
 
   private void deliver() {
-    ViewRecord now = view.content();
+    LockspaceMembershipRecord now = view.content();
     if (now.slotOf(member.owner().incarnation()).isEmpty()) {
       if (member.isLeaving()) {
         return;
@@ -166,10 +169,14 @@ final class LockspaceViewTracker {
               .formatted(member.owner(), member.name(), now.generation()));
       return;
     }
-    if (now.generation() - delivered > ViewRecord.LOG_GENERATIONS) {
+    if (now.generation() - delivered > LockspaceMembershipRecord.LOG_GENERATIONS) {
       member.membershipRevoked(
           "lockspace %s went from generation %d to %d while this node was stalled; events are kept only for the last %d"
-              .formatted(member.name(), delivered, now.generation(), ViewRecord.LOG_GENERATIONS));
+              .formatted(
+                  member.name(),
+                  delivered,
+                  now.generation(),
+                  LockspaceMembershipRecord.LOG_GENERATIONS));
       return;
     }
     List<Event> log = now.log();

@@ -58,7 +58,8 @@ public final class SlotOccupancyReader {
    * fails with a {@link StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
-    return CachedStoreEntry.once(store, new LockspaceZnodes(name).view(), ViewRecordCodec::decode)
-        .thenApply(view -> view.map(ViewRecord::slots).orElse(List.of()));
+    return CachedStoreEntry.once(
+            store, new LockspaceZnodes(name).view(), LockspaceViewCodec::decode)
+        .thenApply(view -> view.map(LockspaceMembershipRecord::slots).orElse(List.of()));
   }
 }

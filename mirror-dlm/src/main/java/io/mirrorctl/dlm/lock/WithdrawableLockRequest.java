@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.Callbacks;
 import java.util.ArrayList;
@@ -47,7 +47,7 @@ final class WithdrawableLockRequest<T> {
 
   private void start() {
     locks.forEach(lock -> before.put(lock, modeOf(lock)));
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         request.get(),
         (result, failure) -> {
           if (failure == null) {

@@ -4,15 +4,15 @@
  * <ul>
  *   <li>{@code LockspaceMember} represents this node in one lockspace and connects the classes
  *       below.
- *   <li>{@code GrantQueue} decides which requests are granted. It is a pure function on a {@code
- *       LockRecord}.
+ *   <li>{@code LockGrantRules} decides which requests are granted. It is a pure function on a
+ *       {@code LockRecord}.
  *   <li>{@code ActiveLockBatches}, {@code LockOperationBatch} and {@code LockCommitPlan} commit
  *       lock operations to the store. {@code HeldLock} is the local state of a lock, and {@code
  *       LockCache} caches grants.
- *   <li>{@code LockspaceJoin}, {@code ViewChange} and {@code LockspaceViewTracker} maintain the
- *       {@code ViewRecord}, which lists the nodes of the lockspace.
- *   <li>{@code LockPurge} removes the locks of dead nodes, and {@code LockRecordCleaner} removes
- *       unused records.
+ *   <li>{@code LockspaceJoin}, {@code LockspaceViewUpdate} and {@code LockspaceViewTracker}
+ *       maintain the {@code LockspaceMembershipRecord}, which lists the nodes of the lockspace.
+ *   <li>{@code DeadMemberLockPurger} removes the locks of dead nodes, and {@code LockRecordCleaner}
+ *       removes unused records.
  * </ul>
  *
  * <p>API: {@link Lockspace}, {@link Lock}, {@link LockMode}, {@link LockRequest}, {@link

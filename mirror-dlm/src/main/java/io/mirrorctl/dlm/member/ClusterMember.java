@@ -22,8 +22,8 @@ import java.util.function.UnaryOperator;
 /**
  * The state machine of one incarnation of a node. The state machine reacts to changes of the view,
  * the peers and the node's own lease, from the join until the incarnation ends. {@link
- * RegroupRules} contains the rules for regroups, and {@link MembershipOperations} implements the
- * operations that callers can request.
+ * ClusterViewTransitionRules} contains the rules for regroups, and {@link MembershipOperations}
+ * implements the operations that callers can request.
  *
  * <p>Threading: confined to the event loop, except for the methods that {@link
  * ThreadSafeMembership} calls from other threads.
@@ -54,12 +54,12 @@ final class ClusterMember {
   private volatile Phase phase = Phase.NEW;
   private volatile String phaseText = "new";
   private volatile Optional<HaltCode> haltCode = Optional.empty();
-  private JoinProcedure joining;
+  private ClusterJoinProcedure joining;
   private boolean joinTimedOut;
   private Duration joinLimit = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
   private Heartbeat heartbeat;
-  private volatile ClusterViewParticipant membership;
+  private volatile MembershipProtocolParticipant membership;
 
   ClusterMember(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
@@ -97,7 +97,7 @@ final class ClusterMember {
   private void startJoin(Duration timeout) {
     joinLimit = timeout;
     joinTimer = loop.after(timeout, this::onJoinTimeout);
-    joining = new JoinProcedure(settings, ports, loop, lease, new LinkEvents());
+    joining = new ClusterJoinProcedure(settings, ports, loop, lease, new LinkEvents());
     loop.when(joining.entered(), this::entered);
     loop.when(
         joining.failed(),
@@ -142,9 +142,9 @@ final class ClusterMember {
     }
   }
 
-  private void entered(JoinProcedure.Entered entered) {
+  private void entered(ClusterJoinProcedure.Entered entered) {
     heartbeat = entered.heartbeat();
-    membership = new ClusterViewParticipant(this, entered);
+    membership = new MembershipProtocolParticipant(this, entered);
     membership.start(entered.sent());
     LOG.log(Level.INFO, "{0} has entered the membership view", membership.id());
     if (joinTimedOut) {
@@ -250,15 +250,16 @@ final class ClusterMember {
     if (phase == Phase.OVER) {
       return;
     }
-    Optional<ViewMember> me = view.member(membership.id());
+    Optional<MembershipViewEntry> me = view.member(membership.id());
     if (me.isEmpty() || me.get().isOut()) {
       if (phase != Phase.LEAVING) {
         halt(HaltCode.REMOVED, "epoch %d: %s".formatted(view.epoch(), view.cause()));
       }
-    } else if (me.get().state() == ViewMember.State.QUIET) {
+    } else if (me.get().state() == MembershipViewEntry.State.QUIET) {
       haltWithRecordedCause(
           HaltCode.REMOVED, "the other nodes are continuing without this node: " + view.cause());
-    } else if (RegroupRules.lostByAll(view) || RegroupRules.lostBy(view, membership.id())) {
+    } else if (ClusterViewTransitionRules.lostByAll(view)
+        || ClusterViewTransitionRules.lostBy(view, membership.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
       membership.viewChanged(view);
@@ -277,8 +278,8 @@ final class ClusterMember {
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
-  private void onRegroupComplete(ClusterView view, ViewMember me) {
-    if (phase == Phase.JOINING && me.state() == ViewMember.State.UP && !joinTimedOut) {
+  private void onRegroupComplete(ClusterView view, MembershipViewEntry me) {
+    if (phase == Phase.JOINING && me.state() == MembershipViewEntry.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
       LOG.log(Level.INFO, "{0} has joined, epoch {1,number,#}", membership.id(), view.epoch());
@@ -462,7 +463,7 @@ final class ClusterMember {
   }
 
   Optional<Incarnation> self() {
-    return Optional.ofNullable(membership).map(ClusterViewParticipant::id);
+    return Optional.ofNullable(membership).map(MembershipProtocolParticipant::id);
   }
 
   /** Returns the session. May be called only after this node has entered the view. */
@@ -492,7 +493,7 @@ final class ClusterMember {
   }
 
   /** Returns this node's membership in the view. May be called from any thread. */
-  ClusterViewParticipant membership() {
+  MembershipProtocolParticipant membership() {
     Invariant.check(membership != null, "node %d is not in the view yet", settings.node());
     return membership;
   }
@@ -521,7 +522,7 @@ final class ClusterMember {
 
   boolean isSuspended() {
     return (membership == null
-            ? Optional.ofNullable(joining).flatMap(JoinProcedure::link)
+            ? Optional.ofNullable(joining).flatMap(ClusterJoinProcedure::link)
             : Optional.of(membership.link()))
         .map(MembershipSession::isSuspended)
         .orElse(false);
@@ -529,7 +530,7 @@ final class ClusterMember {
 
   Optional<String> waitingToEnter() {
     return membership == null
-        ? Optional.ofNullable(joining).map(JoinProcedure::waiting)
+        ? Optional.ofNullable(joining).map(ClusterJoinProcedure::waiting)
         : Optional.empty();
   }
 

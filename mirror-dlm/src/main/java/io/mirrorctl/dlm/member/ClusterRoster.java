@@ -39,7 +39,8 @@ public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<S
           }
           List<Incarnation> members;
           try {
-            members = ViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()).ids(_ -> true);
+            members =
+                ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()).ids(_ -> true);
           } catch (UnreadableRecordException e) {
             return CompletableFuture.failedFuture(new StoreException(e.getMessage(), e));
           }

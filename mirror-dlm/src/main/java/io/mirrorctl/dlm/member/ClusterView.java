@@ -12,7 +12,7 @@ import java.util.stream.Collectors;
 
 /**
  * The cluster state on which all members agree, stored as a single entry in the store. {@link
- * RegroupRules} defines how it may change.
+ * ClusterViewTransitionRules} defines how it may change.
  *
  * @param epoch the epoch of the current regroup or, when {@code stage} is STABLE, of the last one
  * @param reached the furthest stage reached since I/O last ran. From NEW_VIEW on, I/O can no longer
@@ -32,7 +32,7 @@ record ClusterView(
     Stage stage,
     Stage reached,
     long nextIncarnation,
-    List<ViewMember> members,
+    List<MembershipViewEntry> members,
     List<MemberEvent> news,
     boolean arbitrate,
     Optional<Incarnation> winner,
@@ -77,12 +77,12 @@ record ClusterView(
     return stage == Stage.STABLE;
   }
 
-  Optional<ViewMember> member(Incarnation id) {
+  Optional<MembershipViewEntry> member(Incarnation id) {
     return members.stream().filter(m -> m.id().equals(id)).findFirst();
   }
 
   /** Returns the member with the given node number, if there is one. */
-  Optional<ViewMember> node(int number) {
+  Optional<MembershipViewEntry> node(int number) {
     return members.stream().filter(m -> m.id().node() == number).findFirst();
   }
 
@@ -91,8 +91,8 @@ record ClusterView(
     return ids(m -> !m.isOut());
   }
 
-  List<Incarnation> ids(Predicate<ViewMember> which) {
-    return members.stream().filter(which).map(ViewMember::id).toList();
+  List<Incarnation> ids(Predicate<MembershipViewEntry> which) {
+    return members.stream().filter(which).map(MembershipViewEntry::id).toList();
   }
 
   /** Returns the nodes that went down without leaving cleanly since the last completed regroup. */
@@ -115,21 +115,21 @@ record ClusterView(
   boolean isWonBefore() {
     return arbitrationWinner()
         .flatMap(this::member)
-        .filter(member -> member.vote() != ViewMember.Vote.WON)
+        .filter(member -> member.vote() != MembershipViewEntry.Vote.WON)
         .isPresent();
   }
 
-  ClusterView with(ViewMember changed) {
+  ClusterView with(MembershipViewEntry changed) {
     return each(m -> m.id().equals(changed.id()) ? changed : m);
   }
 
-  ClusterView each(UnaryOperator<ViewMember> change) {
+  ClusterView each(UnaryOperator<MembershipViewEntry> change) {
     return with(members.stream().map(change).toList());
   }
 
-  ClusterView with(List<ViewMember> others) {
-    List<ViewMember> sorted = new ArrayList<>(others);
-    sorted.sort(Comparator.comparing(ViewMember::id));
+  ClusterView with(List<MembershipViewEntry> others) {
+    List<MembershipViewEntry> sorted = new ArrayList<>(others);
+    sorted.sort(Comparator.comparing(MembershipViewEntry::id));
     return changed(draft -> draft.members = sorted);
   }
 
@@ -177,7 +177,7 @@ record ClusterView(
    */
   private final class Draft {
     Stage stage = stage();
-    List<ViewMember> members = members();
+    List<MembershipViewEntry> members = members();
     boolean arbitrate = arbitrate();
     Optional<Incarnation> winner = winner();
     Optional<Incarnation> owner = owner();

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
@@ -172,7 +172,9 @@ final class ClusterViewStore {
     } else {
       stale = false;
       try {
-        install(ViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()), entry.get().version());
+        install(
+            ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()),
+            entry.get().version());
       } catch (UnreadableRecordException e) {
         broken(e.getMessage());
       }
@@ -207,7 +209,8 @@ final class ClusterViewStore {
     ops.add(
         stays
             ? new StoreOp.Check(MembershipZnodes.VIEW, version)
-            : new StoreOp.Put(MembershipZnodes.VIEW, ViewCodec.encode(attempt.next()), version));
+            : new StoreOp.Put(
+                MembershipZnodes.VIEW, ClusterViewCodec.encode(attempt.next()), version));
     loop.when(
         store.commit(ops), (result, failure) -> committed(request, attempt, ops, result, failure));
   }
@@ -233,7 +236,7 @@ final class ClusterViewStore {
         stale = false;
         requests.remove(request);
         if (!attempt.next().equals(view)) {
-          install(attempt.next(), EntryVersions.next(version));
+          install(attempt.next(), EntryVersionArithmetic.next(version));
         }
         request.outcome().complete(new Outcome.Done<>(attempt.answer()));
       }

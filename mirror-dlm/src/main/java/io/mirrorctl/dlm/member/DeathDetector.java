@@ -113,7 +113,7 @@ final class DeathDetector {
   private final Store store;
   private final PeerLiveness peers;
   private final FencingPolicy fencing;
-  private final PastIncarnations past;
+  private final PastIncarnationIoTracker past;
   private final int node;
   private final FenceAgent agent;
   private final MembershipListener listener;
@@ -164,7 +164,7 @@ final class DeathDetector {
    * Returns the members that are unreachable and have not left, whether or not they have been
    * declared dead.
    */
-  List<ViewMember> pending(ClusterView view) {
+  List<MembershipViewEntry> pending(ClusterView view) {
     return view.members().stream()
         .filter(m -> !m.isOut() && peers.isUnableToRenew(m.id()))
         .toList();
@@ -179,7 +179,7 @@ final class DeathDetector {
     view.members().forEach(this::awaitEnd);
     return pending(view).stream()
         .filter(this::advanceAndCheckDead)
-        .map(ViewMember::id)
+        .map(MembershipViewEntry::id)
         .collect(Collectors.toUnmodifiableSet());
   }
 
@@ -202,9 +202,9 @@ final class DeathDetector {
    */
   ClusterView marked(ClusterView now) {
     ClusterView next = now;
-    for (ViewMember member : now.members()) {
+    for (MembershipViewEntry member : now.members()) {
       if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {
-        next = RegroupRules.fenceConfirmed(next, member.id());
+        next = ClusterViewTransitionRules.fenceConfirmed(next, member.id());
       }
     }
     return next;
@@ -242,7 +242,7 @@ final class DeathDetector {
    * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this
    * node. Such an incarnation may still have requests in flight.
    */
-  private void awaitEnd(ViewMember member) {
+  private void awaitEnd(MembershipViewEntry member) {
     Incarnation id = member.id();
     past.end(member)
         .filter(_ -> localIo(id) == LocalIo.UNKNOWN)
@@ -264,32 +264,34 @@ final class DeathDetector {
   }
 
   private ClusterView nextView(ClusterView now, Set<Incarnation> sure) {
-    List<ViewMember> awaited =
+    List<MembershipViewEntry> awaited =
         pending(now).stream()
-            .filter(m -> !sure.contains(m.id()) && m.state() != ViewMember.State.QUIET)
+            .filter(m -> !sure.contains(m.id()) && m.state() != MembershipViewEntry.State.QUIET)
             .toList();
     if (awaited.isEmpty()) {
       boolean atRest = now.stable() || now.stage() == Stage.PUT_OFF;
-      boolean left = now.members().stream().anyMatch(ViewMember::isOut);
+      boolean left = now.members().stream().anyMatch(MembershipViewEntry::isOut);
       return sure.isEmpty() && !(left && atRest) && now.stage() != Stage.PUT_OFF
           ? now
-          : RegroupRules.begin(now, sure, Optional.empty(), describeDepartures(now, sure));
+          : ClusterViewTransitionRules.begin(
+              now, sure, Optional.empty(), describeDepartures(now, sure));
     }
     Set<Incarnation> quiet =
         awaited.stream()
-            .filter(m -> RegroupRules.isQuiet(now, m))
-            .map(ViewMember::id)
+            .filter(m -> ClusterViewTransitionRules.isQuiet(now, m))
+            .map(MembershipViewEntry::id)
             .collect(Collectors.toUnmodifiableSet());
     if (quiet.size() == awaited.size()) {
-      return RegroupRules.restart(now, sure, quiet, "without " + names(quiet.stream()));
+      return ClusterViewTransitionRules.restart(
+          now, sure, quiet, "without " + names(quiet.stream()));
     }
     return switch (now.stage()) {
       case HOLD ->
           now.reached() == Stage.HOLD
-              ? RegroupRules.postpone(
+              ? ClusterViewTransitionRules.postpone(
                   now,
                   quiet,
-                  "put off: " + names(awaited.stream().map(ViewMember::id)) + " is away")
+                  "put off: " + names(awaited.stream().map(MembershipViewEntry::id)) + " is away")
               : now;
       // I/O is already running under the new view.
       case RESUME, TELL -> passedFor(now, awaited);
@@ -297,16 +299,18 @@ final class DeathDetector {
     };
   }
 
-  private static ClusterView passedFor(ClusterView now, List<ViewMember> away) {
+  private static ClusterView passedFor(ClusterView now, List<MembershipViewEntry> away) {
     ClusterView next = now;
-    for (ViewMember member : away) {
-      next = RegroupRules.passed(next, member.id(), now.epoch(), now.stage(), ViewMember.Vote.NONE);
+    for (MembershipViewEntry member : away) {
+      next =
+          ClusterViewTransitionRules.passed(
+              next, member.id(), now.epoch(), now.stage(), MembershipViewEntry.Vote.NONE);
     }
     return next;
   }
 
   private static String describeDepartures(ClusterView now, Set<Incarnation> dead) {
-    List<Incarnation> left = now.ids(ViewMember::isOut);
+    List<Incarnation> left = now.ids(MembershipViewEntry::isOut);
     if (dead.isEmpty() && left.isEmpty()) {
       return "goes on";
     }
@@ -318,8 +322,8 @@ final class DeathDetector {
     return who.sorted().map(Incarnation::toString).collect(Collectors.joining(", "));
   }
 
-  private boolean advanceAndCheckDead(ViewMember member) {
-    if (member.state() == ViewMember.State.STOPPING) {
+  private boolean advanceAndCheckDead(MembershipViewEntry member) {
+    if (member.state() == MembershipViewEntry.State.STOPPING) {
       // The member itself has reported that its I/O has ended.
       return true;
     }
@@ -335,7 +339,7 @@ final class DeathDetector {
    * Returns the time until the member's lease has expired by every node's clock and its last I/O
    * has ended.
    */
-  private Duration leaseLeft(ViewMember member) {
+  private Duration leaseLeft(MembershipViewEntry member) {
     Duration wait = member.leaseLength().plus(ioMargin);
     return wait.plus(wait.dividedBy(CLOCK_DRIFT_DIVISOR)).minus(peers.leaseAge(member.id()));
   }
@@ -343,7 +347,7 @@ final class DeathDetector {
   /**
    * Returns the time until this node's agent is asked to fence a member whose lease has expired.
    */
-  private Duration gracePeriodLeft(ViewMember member) {
+  private Duration gracePeriodLeft(MembershipViewEntry member) {
     Incarnation id = member.id();
     // The grace period is pointless for an earlier process of this node, because no returning
     // incarnation could confirm that its I/O has ended.
@@ -359,7 +363,7 @@ final class DeathDetector {
    * Returns whether this node's fence agent has fenced the member. Calls the agent if fencing is
    * due and has not been requested yet.
    */
-  private boolean fenceIfDue(ViewMember member) {
+  private boolean fenceIfDue(MembershipViewEntry member) {
     Incarnation id = member.id();
     if (fenceState(id).isUndecided()) {
       Duration left = gracePeriodLeft(member);
@@ -436,7 +440,7 @@ final class DeathDetector {
 
   private static boolean needsFencing(StoreEntry view, Incarnation id) {
     try {
-      return ViewCodec.decode(MembershipZnodes.VIEW, view.data())
+      return ClusterViewCodec.decode(MembershipZnodes.VIEW, view.data())
           .member(id)
           .filter(member -> !member.isOut() && !member.vouched())
           .isPresent();
@@ -489,10 +493,10 @@ final class DeathDetector {
    * Returns whether the member's lease has expired for certain, but nothing has confirmed yet that
    * the member can no longer write.
    */
-  boolean isUnfenced(ViewMember member) {
+  boolean isUnfenced(MembershipViewEntry member) {
     return peers.isUnableToRenew(member.id())
         && !member.isOut()
-        && member.state() != ViewMember.State.STOPPING
+        && member.state() != MembershipViewEntry.State.STOPPING
         && !leaseLeft(member).isPositive()
         && !member.vouched()
         && !hasEnded(member.id())
@@ -509,13 +513,13 @@ final class DeathDetector {
    * Describes what must happen before the member is removed from the view. Returns empty unless the
    * member is unreachable.
    */
-  Optional<String> waiting(ViewMember member) {
+  Optional<String> waiting(MembershipViewEntry member) {
     if (!peers.isUnableToRenew(member.id()) || member.isOut()) {
       return Optional.empty();
     }
     String why = peers.hasSessionEnded(member.id()) ? "its session has ended" : "it was ejected";
     Duration left = leaseLeft(member);
-    if (left.isPositive() && member.state() != ViewMember.State.STOPPING) {
+    if (left.isPositive() && member.state() != MembershipViewEntry.State.STOPPING) {
       return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
     }
     if (member.vouched() || hasEnded(member.id())) {

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.concurrent.CompletionStage;
@@ -41,7 +41,8 @@ final class FailStopEventLoop implements Executor {
    * stages that complete on this loop.
    */
   <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
-    Background.onCompletion(stage, (result, failure) -> run(() -> next.accept(result, failure)));
+    BackgroundTasks.onCompletion(
+        stage, (result, failure) -> run(() -> next.accept(result, failure)));
   }
 
   /**
@@ -65,7 +66,7 @@ final class FailStopEventLoop implements Executor {
    * that may complete on another thread.
    */
   <T> void then(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         stage, (result, failure) -> execute(() -> next.accept(result, failure)));
   }
 

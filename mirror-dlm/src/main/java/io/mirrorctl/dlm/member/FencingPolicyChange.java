@@ -38,7 +38,8 @@ record FencingPolicyChange(ClusterMember member, boolean required) {
     if (obstacle.isPresent()) {
       return new Attempt<>(now, obstacle.get());
     }
-    ClusterView next = RegroupRules.begin(now, Set.of(), Optional.empty(), rule + " from now on");
+    ClusterView next =
+        ClusterViewTransitionRules.begin(now, Set.of(), Optional.empty(), rule + " from now on");
     return new Attempt<>(
         next,
         List.of(fencing.change(required)),

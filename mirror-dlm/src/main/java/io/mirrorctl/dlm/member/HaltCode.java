@@ -4,7 +4,7 @@ package io.mirrorctl.dlm.member;
  * The reason why an incarnation ended involuntarily. The node may join again as a new incarnation
  * with a new session.
  */
-public enum HaltCode implements ExitReason {
+public enum HaltCode implements ProcessExitReason {
   SESSION_LOST(3, "the session with ZooKeeper has ended"),
   EJECTED(1, "another member ejected this node"),
   REMOVED(1, "the cluster continued without this node"),

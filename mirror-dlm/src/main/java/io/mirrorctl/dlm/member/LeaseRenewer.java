@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
@@ -151,7 +151,7 @@ final class LeaseRenewer {
       case null -> refused(failure);
       case CommitResult.Committed _ -> {
         refusal = "";
-        version = EntryVersions.next(version);
+        version = EntryVersionArithmetic.next(version);
         count++;
         lease.renewed(sent);
         listener.renewed(sent);

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;
 import java.util.HashMap;
@@ -77,7 +77,7 @@ final class LeaseVersionTracker {
    */
   void renewed(Incarnation id) {
     sightings.computeIfPresent(
-        id, (_, last) -> new Sighting(EntryVersions.next(last.version()), ticker.read()));
+        id, (_, last) -> new Sighting(EntryVersionArithmetic.next(last.version()), ticker.read()));
   }
 
   void reconnected() {

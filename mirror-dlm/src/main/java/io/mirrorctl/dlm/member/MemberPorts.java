@@ -15,21 +15,21 @@ import io.mirrorctl.core.env.Loop;
 public record MemberPorts(
     Loop loop,
     Env env,
-    StoreConnector connector,
+    CoordinationStoreConnector connector,
     MembershipListener listener,
     Arbiter arbiter,
     FenceAgent fence,
-    PastIncarnations past) {
+    PastIncarnationIoTracker past) {
 
   /** Creates the dependencies for a node that has no record of its earlier incarnations. */
   public MemberPorts(
       Loop loop,
       Env env,
-      StoreConnector connector,
+      CoordinationStoreConnector connector,
       MembershipListener listener,
       Arbiter arbiter,
       FenceAgent fence) {
-    this(loop, env, connector, listener, arbiter, fence, new PastIncarnations());
+    this(loop, env, connector, listener, arbiter, fence, new PastIncarnationIoTracker());
   }
 
   /**
@@ -37,7 +37,7 @@ public record MemberPorts(
    * arbiter.
    */
   public static MemberPorts of(
-      Loop loop, Env env, StoreConnector connector, MembershipListener listener) {
+      Loop loop, Env env, CoordinationStoreConnector connector, MembershipListener listener) {
     return new MemberPorts(
         loop, env, connector, listener, Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
@@ -53,7 +53,7 @@ public record MemberPorts(
   }
 
   /** Returns a copy with the given earlier incarnations. */
-  public MemberPorts after(PastIncarnations other) {
+  public MemberPorts after(PastIncarnationIoTracker other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, fence, other);
   }
 }

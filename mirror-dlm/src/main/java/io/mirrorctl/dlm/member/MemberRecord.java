@@ -38,7 +38,7 @@ record MemberRecord(
     var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("id", MembershipRecordFormat.word(id));
     text.line("session-timeout-millis", timeoutMillis);
-    text.line("lease-millis", ViewMember.leaseLength(timeoutMillis).toMillis());
+    text.line("lease-millis", MembershipViewEntry.leaseLength(timeoutMillis).toMillis());
     MembershipRecordFormat.write(text, parameters);
     poison.ifPresent(why -> text.line("poison", why));
     return Bytes.utf8(text.toString());
@@ -51,7 +51,7 @@ record MemberRecord(
   private static MemberRecord read(TextRecordReader lines) {
     Incarnation id = MembershipRecordFormat.incarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
-    long lease = ViewMember.leaseLength(timeout).toMillis();
+    long lease = MembershipViewEntry.leaseLength(timeout).toMillis();
     lines.number("lease-millis", lease, lease);
     SortedMap<String, String> parameters = MembershipRecordFormat.parameters(lines);
     Optional<String> poison =

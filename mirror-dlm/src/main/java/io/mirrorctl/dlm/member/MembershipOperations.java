@@ -57,7 +57,7 @@ final class MembershipOperations {
               link.view()
                   .change(now ->
                       new Attempt<>(
-                          RegroupRules.out(now, self, ViewMember.State.LEFT),
+                          ClusterViewTransitionRules.out(now, self, MembershipViewEntry.State.LEFT),
                           List.of(new StoreOp.Delete(MembershipZnodes.node(self), 0)),
                           now.epoch())),
               outcome -> left(outcome, result));
@@ -131,7 +131,7 @@ final class MembershipOperations {
         "stop",
         () ->
             loop.when(
-                member.change(now -> RegroupRules.stopping(now, self)),
+                member.change(now -> ClusterViewTransitionRules.stopping(now, self)),
                 outcome ->
                     result.complete(answer(outcome, self + " no longer takes part in regroups"))));
     return result;
@@ -156,7 +156,8 @@ final class MembershipOperations {
               link.view()
                   .change(now ->
                       new Attempt<>(
-                          RegroupRules.out(now, self, ViewMember.State.HALTED),
+                          ClusterViewTransitionRules.out(
+                              now, self, MembershipViewEntry.State.HALTED),
                           List.of(guard),
                           now.epoch())),
               _ -> link.close());
@@ -192,7 +193,7 @@ final class MembershipOperations {
         vouch == Vouch.NO
             ? done(new ServiceResult.Done(0, ""))
             : member
-                .change(now -> RegroupRules.fenceConfirmed(now, victim))
+                .change(now -> ClusterViewTransitionRules.fenceConfirmed(now, victim))
                 .thenApply(
                     outcome -> answer(outcome, victim + " is confirmed as fenced by the operator"));
     return word.thenCompose(
@@ -209,7 +210,7 @@ final class MembershipOperations {
    */
   CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();
-    poison(victim, RegroupRules.shortened(why), result);
+    poison(victim, ClusterViewTransitionRules.shortened(why), result);
     return result;
   }
 
@@ -286,7 +287,7 @@ final class MembershipOperations {
               accused + " is already known to be unreachable and will be removed"));
     }
     return member
-        .change(now -> RegroupRules.accused(now, self, accused))
+        .change(now -> ClusterViewTransitionRules.accused(now, self, accused))
         .thenApply(outcome -> answer(outcome, accused + " must now show that it still responds"));
   }
 
@@ -296,8 +297,8 @@ final class MembershipOperations {
       return done(refusal.get());
     }
     return afterRegroup(
-        member.change(
-            now -> RegroupRules.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
+        member.change(now ->
+            ClusterViewTransitionRules.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
         outcome -> answer(outcome, "the regroup has finished"));
   }
 
@@ -317,7 +318,7 @@ final class MembershipOperations {
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector deaths = member.link().deaths();
     return deaths.pending(view).stream()
-        .filter(ViewMember::takesPart)
+        .filter(MembershipViewEntry::takesPart)
         .findFirst()
         .map(away ->
             new ServiceResult.Transient(
@@ -341,7 +342,7 @@ final class MembershipOperations {
   // Queries
 
   boolean isNodeUp(int node) {
-    Optional<ViewMember> found = member.view().node(node).filter(m -> !m.isOut());
+    Optional<MembershipViewEntry> found = member.view().node(node).filter(m -> !m.isOut());
     if (found.isEmpty() || member.self().isEmpty() || member.phase() == Phase.OVER) {
       return false;
     }

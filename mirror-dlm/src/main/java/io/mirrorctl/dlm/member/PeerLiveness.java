@@ -73,7 +73,7 @@ final class PeerLiveness {
   void follow(ClusterView view) {
     tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
     tracks.values().forEach(track -> track.maxSilenceNanos = Long.MAX_VALUE);
-    for (ViewMember member : view.members()) {
+    for (MembershipViewEntry member : view.members()) {
       if (member.takesPart()) {
         track(member.id()).maxSilenceNanos =
             Duration.ofMillis(member.timeoutMillis()).dividedBy(2).toNanos();

@@ -124,7 +124,8 @@ final class QuorumOperations {
     if (!now.stable()) {
       return new Attempt<>(now, Optional.empty());
     }
-    Optional<ViewMember> target = now.node(node).filter(m -> m.state() == ViewMember.State.UP);
+    Optional<MembershipViewEntry> target =
+        now.node(node).filter(m -> m.state() == MembershipViewEntry.State.UP);
     if (target.isEmpty()) {
       return answer(
           now, new QuorumResult.NotMember("node %d is not an active member".formatted(node)));

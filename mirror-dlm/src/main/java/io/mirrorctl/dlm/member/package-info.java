@@ -3,11 +3,13 @@
  *
  * <ul>
  *   <li>{@code ClusterMember} represents this node in the cluster and connects the classes below.
- *   <li>{@code JoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease valid.
- *   <li>{@code ClusterView} is the agreed list of nodes. {@code RegroupRules} computes changes to
- *       the view, and {@code ClusterViewParticipant} reacts to those changes.
+ *   <li>{@code ClusterJoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease
+ *       valid.
+ *   <li>{@code ClusterView} is the agreed list of nodes. {@code ClusterViewTransitionRules}
+ *       computes changes to the view, and {@code MembershipProtocolParticipant} reacts to those
+ *       changes.
  *   <li>{@code PeerLiveness} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
- *       and {@code Arbitration} decide which nodes are dead.
+ *       and {@code TimeLimitedArbiterClient} decide which nodes are dead.
  *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
  *       a node.
  * </ul>

@@ -9,9 +9,9 @@ import java.util.concurrent.CompletableFuture;
  * The implementation of {@link Transaction}: a send request that keeps the token for several
  * messages.
  */
-final class ActiveMessageTransaction implements Transaction, SendRequest {
+final class ActiveMessageTransaction implements Transaction, BroadcastTokenRequest {
   private final MessageSender sending;
-  private final ChannelState state;
+  private final BroadcastChannelState state;
   private final boolean joining;
   private final CompletableFuture<Begun> begun = new CompletableFuture<>();
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
@@ -21,7 +21,7 @@ final class ActiveMessageTransaction implements Transaction, SendRequest {
   private boolean ending;
   private volatile boolean interrupted;
 
-  ActiveMessageTransaction(MessageSender sending, ChannelState state, boolean joining) {
+  ActiveMessageTransaction(MessageSender sending, BroadcastChannelState state, boolean joining) {
     this.sending = sending;
     this.state = state;
     this.joining = joining;

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.message;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackProxies;
 import io.mirrorctl.dlm.callback.Callbacks;
@@ -38,8 +38,8 @@ import java.util.function.Function;
  * uses callback threads instead.
  */
 public final class BroadcastChannel implements LockspaceListener {
-  private final ChannelState state;
-  private final MessageExchange exchange;
+  private final BroadcastChannelState state;
+  private final BroadcastLockProtocol exchange;
   private final MessageReceiver receiving;
   private final MessageSender sending;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
@@ -55,19 +55,19 @@ public final class BroadcastChannel implements LockspaceListener {
    */
   public static BroadcastChannel of(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
-    var locks = new LockspaceChannelLocks(lockspace);
+    var locks = new LockspaceMessagingLocks(lockspace);
     var channel = new BroadcastChannel(locks, loop, limit, listener, PerReceiverAckExchange::new);
     locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
   }
 
   BroadcastChannel(
-      ChannelLocks locks,
+      BroadcastProtocolLocks locks,
       Loop loop,
       Duration limit,
       ChannelListener listener,
-      Function<ChannelState, MessageExchange> kind) {
-    state = new ChannelState(locks, loop, listener);
+      Function<BroadcastChannelState, BroadcastLockProtocol> kind) {
+    state = new BroadcastChannelState(locks, loop, listener);
     exchange = kind.apply(state);
     receiving = new MessageReceiver(state, exchange, this::armed);
     sending =
@@ -126,10 +126,10 @@ public final class BroadcastChannel implements LockspaceListener {
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
-    return pending(new SendRequest.Single(message, delivery), delivery);
+    return pending(new BroadcastTokenRequest.Single(message, delivery), delivery);
   }
 
-  private <T> Pending<T> pending(SendRequest turn, CompletableFuture<T> outcome) {
+  private <T> Pending<T> pending(BroadcastTokenRequest turn, CompletableFuture<T> outcome) {
     if (closed.isDone()) {
       // The event loop may be closed as well.
       turn.notBegun(state.end().orElse("the channel is closed"));
@@ -146,7 +146,7 @@ public final class BroadcastChannel implements LockspaceListener {
 
   private static void withdraw(Runnable cancel, CompletableFuture<?> outcome) {
     cancel.run();
-    Background.onSuccess(
+    BackgroundTasks.onSuccess(
         outcome,
         late -> {
           if (late instanceof Begun.Open(Transaction abandoned)) {
@@ -219,7 +219,7 @@ public final class BroadcastChannel implements LockspaceListener {
   private void releaseLocksIfIdle() {
     if (!releasing && sending.isIdle() && receiving.isArmed()) {
       releasing = true;
-      Background.onCompletion(
+      BackgroundTasks.onCompletion(
           state.locks().release(),
           (_, _) -> state.onLoop(() -> state.end("the channel is closed")));
     }

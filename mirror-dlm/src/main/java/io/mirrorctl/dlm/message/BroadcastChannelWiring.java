@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.message;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -116,7 +116,7 @@ public final class BroadcastChannelWiring {
 
   private void eject(int slot, Incarnation victim, String reason) {
     LOG.log(Level.WARNING, "lockspace {0}: ejecting {1}: {2}", name(), victim, reason);
-    Background.onSuccess(
+    BackgroundTasks.onSuccess(
         membership.eject(victim, Membership.Vouch.NO, reason),
         result -> node.loop().hop(() -> onEjectResult(slot, victim, reason, result)));
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
@@ -20,13 +20,13 @@ final class MessageReceiver {
     ANSWERED
   }
 
-  private final ChannelState state;
-  private final MessageExchange exchange;
+  private final BroadcastChannelState state;
+  private final BroadcastLockProtocol exchange;
   private final Runnable onArmed;
   private Stage stage = Stage.ARMED;
   private boolean wanted;
 
-  MessageReceiver(ChannelState state, MessageExchange exchange, Runnable onArmed) {
+  MessageReceiver(BroadcastChannelState state, BroadcastLockProtocol exchange, Runnable onArmed) {
     this.state = state;
     this.exchange = exchange;
     this.onArmed = onArmed;

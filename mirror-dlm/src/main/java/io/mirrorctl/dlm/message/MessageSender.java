@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayDeque;
@@ -24,13 +24,13 @@ import java.util.function.Consumer;
  * anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
-  private final ChannelState state;
-  private final MessageExchange exchange;
+  private final BroadcastChannelState state;
+  private final BroadcastLockProtocol exchange;
   private final MessageReceiver receiving;
-  private final MessageDelivery rounds;
+  private final BroadcastDeliveryProcedure rounds;
   private final Runnable onChange;
-  private final Deque<SendRequest> queue = new ArrayDeque<>();
-  private Optional<SendRequest> current = Optional.empty();
+  private final Deque<BroadcastTokenRequest> queue = new ArrayDeque<>();
+  private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
    * Whether the token was requested together with the message, so that one commit can both grant
@@ -49,14 +49,14 @@ final class MessageSender {
   private boolean releasingToken;
 
   private Optional<Runnable> whenReleased = Optional.empty();
-  private TokenLockValue token = new TokenLockValue(0, false);
+  private BroadcastTokenValueBlock token = new BroadcastTokenValueBlock(0, false);
   private boolean joined;
   private boolean closing;
   private Optional<Runnable> whenArmed = Optional.empty();
 
   MessageSender(
-      ChannelState state,
-      MessageExchange exchange,
+      BroadcastChannelState state,
+      BroadcastLockProtocol exchange,
       MessageReceiver receiving,
       SlowReceiverWatchdog watchdog,
       Runnable onChange) {
@@ -64,7 +64,7 @@ final class MessageSender {
     this.exchange = exchange;
     this.receiving = receiving;
     this.onChange = onChange;
-    rounds = new MessageDelivery(state, exchange, watchdog);
+    rounds = new BroadcastDeliveryProcedure(state, exchange, watchdog);
     state.onEnd(this::lost);
   }
 
@@ -85,14 +85,14 @@ final class MessageSender {
     return token.interrupted();
   }
 
-  void settled(SendRequest by) {
+  void settled(BroadcastTokenRequest by) {
     Invariant.check(
         current.equals(Optional.of(by)) && holds,
         "a transaction was marked as settled without holding the token");
-    token = new TokenLockValue(token.sequence(), false);
+    token = new BroadcastTokenValueBlock(token.sequence(), false);
   }
 
-  void add(SendRequest turn) {
+  void add(BroadcastTokenRequest turn) {
     if (state.end().isPresent()) {
       turn.notBegun(state.end().get());
     } else if (closing) {
@@ -104,12 +104,12 @@ final class MessageSender {
   }
 
   /** Cancels a send request, unless another node may already have seen its message. */
-  void cancel(SendRequest turn) {
+  void cancel(BroadcastTokenRequest turn) {
     if (queue.remove(turn)) {
       turn.notBegun("cancelled");
     } else if (asks && current.equals(Optional.of(turn))) {
       cancelled = true;
-      state.locks().cancel(ChannelLocks.TOKEN);
+      state.locks().cancel(BroadcastProtocolLocks.TOKEN);
     }
   }
 
@@ -130,7 +130,7 @@ final class MessageSender {
     if (joined && (!holds || releasingToken)) {
       state.verified(false);
       if (combinedRequestPending) {
-        state.locks().cancel(ChannelLocks.TOKEN);
+        state.locks().cancel(BroadcastProtocolLocks.TOKEN);
       }
     }
   }
@@ -154,14 +154,14 @@ final class MessageSender {
       return;
     }
     if (queue.isEmpty() && joined && !state.verified()) {
-      queue.add(new SendRequest.Inspection());
+      queue.add(new BroadcastTokenRequest.Inspection());
     }
     current = Optional.ofNullable(queue.poll());
     current.ifPresent(turn -> {
       cancelled = false;
       if (turn instanceof ActiveMessageTransaction transaction && transaction.joining()) {
         join();
-      } else if (turn instanceof SendRequest.Single(var message, _)
+      } else if (turn instanceof BroadcastTokenRequest.Single(var message, _)
           && state.verified()
           && receiving.isArmed()
           && !receiving.isAckRequested()) {
@@ -269,7 +269,7 @@ final class MessageSender {
   private void takeToken(Grant grant) {
     holds = true;
     try {
-      token = TokenLockValue.decode(grant.value());
+      token = BroadcastTokenValueBlock.decode(grant.value());
     } catch (IllegalArgumentException e) {
       state.halt(e.getMessage());
     }
@@ -346,9 +346,9 @@ final class MessageSender {
 
   private void begin(boolean exclusive) {
     switch (current.orElseThrow()) {
-      case SendRequest.Single(var message, _) when !cancelled ->
+      case BroadcastTokenRequest.Single(var message, _) when !cancelled ->
           rounds.publish(message, exclusive, this::answered);
-      case SendRequest.Single _, SendRequest.Inspection _ ->
+      case BroadcastTokenRequest.Single _, BroadcastTokenRequest.Inspection _ ->
           downgradeMessageLock(exclusive, this::release);
       case ActiveMessageTransaction transaction -> {
         if (cancelled) {
@@ -370,7 +370,7 @@ final class MessageSender {
 
   /** Handles the answers to a message that was sent outside a transaction. */
   private void answered(Delivery delivery) {
-    if (current.orElseThrow() instanceof SendRequest.Single(var message, var told)) {
+    if (current.orElseThrow() instanceof BroadcastTokenRequest.Single(var message, var told)) {
       endTurn(message, () -> told.complete(delivery));
     }
   }
@@ -412,7 +412,7 @@ final class MessageSender {
   private void releaseToken(List<ResourceRequest> before) {
     receiving.clearRequest();
     if (state.verified()) {
-      token = new TokenLockValue(state.sequence(), token.interrupted());
+      token = new BroadcastTokenValueBlock(state.sequence(), token.interrupted());
     }
     var asks = new ArrayList<>(before);
     asks.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));
@@ -434,7 +434,7 @@ final class MessageSender {
 
   /** Finishes the current request. An outcome that has already been reported is not changed. */
   private void drop(String reason) {
-    SendRequest over = current.orElseThrow();
+    BroadcastTokenRequest over = current.orElseThrow();
     current = Optional.empty();
     over.notBegun(reason);
     onChange.run();

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -20,16 +20,16 @@ import java.util.function.Consumer;
  * Each answer therefore identifies its message, and a receiver repeats its answer when asked about
  * a message that it has already applied.
  */
-final class PerReceiverAckExchange implements MessageExchange {
-  private final ChannelState state;
+final class PerReceiverAckExchange implements BroadcastLockProtocol {
+  private final BroadcastChannelState state;
   private List<Integer> asked = List.of();
 
-  PerReceiverAckExchange(ChannelState state) {
+  PerReceiverAckExchange(BroadcastChannelState state) {
     this.state = state;
   }
 
   static String ack(int slot) {
-    return "%s%04d".formatted(ChannelLocks.ACK, slot);
+    return "%s%04d".formatted(BroadcastProtocolLocks.ACK, slot);
   }
 
   @Override
@@ -113,7 +113,7 @@ final class PerReceiverAckExchange implements MessageExchange {
 
   @Override
   public void read(Consumer<ValueBlock> told) {
-    state.read(ChannelLocks.MESSAGE, told);
+    state.read(BroadcastProtocolLocks.MESSAGE, told);
   }
 
   @Override

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.message;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.Set;
@@ -10,13 +10,13 @@ import java.util.Set;
  * than the timeout.
  */
 final class SlowReceiverWatchdog {
-  private final ChannelState state;
+  private final BroadcastChannelState state;
   private final Loop loop;
   private final Duration timeout;
   private Loop.Timer timer = () -> {};
   private int wait;
 
-  SlowReceiverWatchdog(ChannelState state, Loop loop, Duration patience) {
+  SlowReceiverWatchdog(BroadcastChannelState state, Loop loop, Duration patience) {
     this.state = state;
     this.loop = loop;
     this.timeout = patience;
@@ -39,7 +39,7 @@ final class SlowReceiverWatchdog {
             timeout,
             () -> {
               scheduleCheck(of);
-              Background.onSuccess(
+              BackgroundTasks.onSuccess(
                   state.locks().blockingSlots(), slots -> state.onLoop(() -> report(of, slots)));
             });
   }

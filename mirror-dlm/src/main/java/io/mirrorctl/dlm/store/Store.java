@@ -72,7 +72,7 @@ public interface Store extends AutoCloseable {
    *
    * @param ops at least one operation
    * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
-   *     EntryVersions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
+   *     EntryVersionArithmetic#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
    */
   CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 

@@ -40,7 +40,7 @@ public sealed interface StoreOp {
   }
 
   private static Bytes requireValidVersion(String path, int version) {
-    if (version == EntryVersions.NONE) {
+    if (version == EntryVersionArithmetic.NONE) {
       throw new IllegalArgumentException("invalid version %d of %s".formatted(version, path));
     }
     return Bytes.EMPTY;
@@ -54,7 +54,7 @@ public sealed interface StoreOp {
 
   /**
    * Replaces the data of an entry. Succeeds only if the entry has the given version, which then
-   * {@linkplain EntryVersions#next advances}.
+   * {@linkplain EntryVersionArithmetic#next advances}.
    */
   record Put(String path, Bytes data, int version) implements StoreOp {}
 

@@ -75,13 +75,13 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private static final int PURGE_HOURS = 24;
 
   private final Options options;
-  private final DataDirectory directory;
+  private final ZooKeeperDataDirectory directory;
   private final CompletableFuture<Void> started = new CompletableFuture<>();
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
   private final Server server = new Server();
   private final DatadirCleanupManager purge;
 
-  private EmbeddedZooKeeper(Options options, DataDirectory directory) {
+  private EmbeddedZooKeeper(Options options, ZooKeeperDataDirectory directory) {
     this.options = options;
     this.directory = directory;
     var data = directory.path().toFile();
@@ -105,7 +105,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
             Level.ERROR,
             "ZooKeeper requested that this process exit with status {0,number,#}",
             code));
-    DataDirectory directory = DataDirectory.claim(options.directory());
+    ZooKeeperDataDirectory directory = ZooKeeperDataDirectory.claim(options.directory());
     boolean serves = false;
     try {
       EmbeddedZooKeeper embedded = start(options, directory);
@@ -118,7 +118,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  private static EmbeddedZooKeeper start(Options options, DataDirectory directory)
+  private static EmbeddedZooKeeper start(Options options, ZooKeeperDataDirectory directory)
       throws StoreException {
     int last = options.port() == 0 ? directory.lastPort() : 0;
     if (last != 0) {
@@ -139,7 +139,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     return startAt(options, directory);
   }
 
-  private static EmbeddedZooKeeper startAt(Options options, DataDirectory directory)
+  private static EmbeddedZooKeeper startAt(Options options, ZooKeeperDataDirectory directory)
       throws StoreException {
     var embedded = new EmbeddedZooKeeper(options, directory);
     try {

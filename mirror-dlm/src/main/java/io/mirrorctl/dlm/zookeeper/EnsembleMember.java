@@ -22,12 +22,12 @@ import org.apache.zookeeper.server.quorum.QuorumPeerMain;
  * replicas diverge.
  */
 public final class EnsembleMember implements Closeable {
-  private final EmptyDataSafeQuorumPeer peer;
+  private final DataLossGuardedQuorumPeer peer;
   private final DatadirCleanupManager purge;
   private final CompletableFuture<Void> stopped = new CompletableFuture<>();
 
   private EnsembleMember(QuorumPeerConfig config) throws IOException {
-    peer = new EmptyDataSafeQuorumPeer();
+    peer = new DataLossGuardedQuorumPeer();
     purge =
         new DatadirCleanupManager(
             config.getDataDir(),

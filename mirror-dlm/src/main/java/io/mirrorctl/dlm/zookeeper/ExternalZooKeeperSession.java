@@ -30,7 +30,7 @@ import org.apache.zookeeper.proto.CreateRequest;
  * <p>Once this store has tried to create an ephemeral znode at a path, no other store may create an
  * ephemeral znode at that path.
  */
-final class ExternalZooKeeperSession implements SessionHandle {
+final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   private static final Executor RETRY =
       CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
   private static final VoidCallback IGNORED = (_, _, _) -> {};

@@ -30,7 +30,7 @@ import org.apache.zookeeper.client.ZKClientConfig;
  * authentication, and expires the session if the servers have been silent for too long. The end of
  * the session is reported only to this class, not to Curator.
  */
-final class SingleSessionCurator implements SessionHandle {
+final class SingleSessionCurator implements ZooKeeperSessionHandle {
   private static final int RETRY_PAUSE_MILLIS = 200;
   private static final int CLOSE_WAIT_MILLIS = 1000;
 

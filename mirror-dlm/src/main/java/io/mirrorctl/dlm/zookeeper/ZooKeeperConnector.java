@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.block.SizeLimitedFileIo;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
@@ -92,7 +92,7 @@ final class ZooKeeperConnector {
               : ZooDefs.Ids.OPEN_ACL_UNSAFE;
       claim(connection, root, owner, diagnosis);
       var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
-      Background.onCompletion(store.open(), this::complete);
+      BackgroundTasks.onCompletion(store.open(), this::complete);
       opened = true;
       new EnsembleServers(configured, connection.session(), options, diagnosis).follow();
     } finally {

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.List;
@@ -36,7 +36,7 @@ final class ZooKeeperOps {
     ops.forEach(op -> parts.add(toZooKeeper(op, root.znode(op.path()), owner)));
     for (StoreOp op : ops) {
       if (op instanceof StoreOp.Put(var path, var data, var version)
-          && version == EntryVersions.LAST) {
+          && version == EntryVersionArithmetic.LAST) {
         parts.add(org.apache.zookeeper.Op.setData(root.znode(path), data.toArray(), ANY_VERSION));
       }
     }

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
@@ -80,12 +80,12 @@ public final class ZooKeeperStore implements Store {
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
-  private final SessionHandle connection;
+  private final ZooKeeperSessionHandle connection;
   private final ZooKeeper session;
   private final RootZnode root;
   private final Function<String, List<ACL>> owner;
   private final Loop loop;
-  private final WatchTable watches;
+  private final ZooKeeperWatchRegistry watches;
   private final CompletableFuture<ZooKeeperStore> opened = new CompletableFuture<>();
   private final List<Consumer<SessionEvent>> listeners = new CopyOnWriteArrayList<>();
   private final Set<PendingRequest<?>> commits = new LinkedHashSet<>();
@@ -114,13 +114,16 @@ public final class ZooKeeperStore implements Store {
   }
 
   ZooKeeperStore(
-      SessionHandle connection, RootZnode root, Function<String, List<ACL>> owner, Loop loop) {
+      ZooKeeperSessionHandle connection,
+      RootZnode root,
+      Function<String, List<ACL>> owner,
+      Loop loop) {
     this.connection = connection;
     this.session = connection.session();
     this.root = root;
     this.owner = owner;
     this.loop = loop;
-    this.watches = new WatchTable(connection, root, loop);
+    this.watches = new ZooKeeperWatchRegistry(connection, root, loop);
   }
 
   /**
@@ -175,7 +178,7 @@ public final class ZooKeeperStore implements Store {
         znode,
         false,
         (code, _, _, data, stat) -> {
-          if (code == Code.OK.intValue() && stat.getVersion() == EntryVersions.NONE) {
+          if (code == Code.OK.intValue() && stat.getVersion() == EntryVersionArithmetic.NONE) {
             advanceAndRead(znode, data, asked);
           } else {
             asked.read(code, Optional.empty(), () -> Optional.of(entry(data, stat)));

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.Application;
 import io.mirrorctl.dlm.store.Bytes;
@@ -18,7 +18,7 @@ class ChecksumMessagesTest {
   /**
    * The node in slot 2, which has written blocks 1,300 and 1,309, and has room for 1,000 sectors.
    */
-  private static final class Peer implements ChecksumControl {
+  private static final class Peer implements PeerChecksumRequestHandler {
     @Override
     public int slot() {
       return 2;

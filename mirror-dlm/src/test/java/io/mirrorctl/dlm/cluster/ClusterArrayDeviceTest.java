@@ -8,14 +8,14 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostWriteReporter;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Failed;
 import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
+import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.Outlook;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
@@ -70,7 +70,7 @@ class ClusterArrayDeviceTest {
   void aFlushThatFailsOnlyOnThisNodeIsToBeRetriedOnAnother() {
     outlook.complete(Outlook.ELSEWHERE);
     assertThatThrownBy(() -> flush(IoFailure.VOLATILE_LOSS))
-        .isInstanceOf(RetryElsewhereException.class);
+        .isInstanceOf(RetryOnAnyNodeException.class);
   }
 
   /** A repeated flush would succeed even though data was lost. */
@@ -116,7 +116,7 @@ class ClusterArrayDeviceTest {
     startWrite(IoFailure.MEDIUM);
     assertThat(outcomes).isEmpty();
     outlook.complete(Outlook.ELSEWHERE);
-    assertThat(told()).isInstanceOf(RetryElsewhereException.class);
+    assertThat(told()).isInstanceOf(RetryOnAnyNodeException.class);
     assertThat(told().failure()).isEqualTo(IoFailure.GONE);
   }
 
@@ -124,7 +124,7 @@ class ClusterArrayDeviceTest {
   void aRequestThatThisNodeCanSoonExecuteFailsAsBusy() {
     startWrite(IoFailure.MEDIUM);
     outlook.complete(Outlook.AGAIN);
-    assertThat(told()).isInstanceOf(RetryElsewhereException.class);
+    assertThat(told()).isInstanceOf(RetryOnAnyNodeException.class);
     assertThat(told().failure()).isEqualTo(IoFailure.BUSY);
   }
 

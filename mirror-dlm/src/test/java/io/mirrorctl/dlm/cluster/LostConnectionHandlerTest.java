@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.cluster;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.Cut;
@@ -21,8 +21,8 @@ class LostConnectionHandlerTest {
 
   private final List<LostSession> cut = new ArrayList<>();
 
-  private LostSessionRecovery sessions(boolean isLost) {
-    return new LostSessionRecovery() {
+  private DiskServerSessionRecovery sessions(boolean isLost) {
+    return new DiskServerSessionRecovery() {
       @Override
       public Optional<LostSession> lost() {
         return Optional.of(SESSION).filter(_ -> isLost);

@@ -10,7 +10,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -47,7 +47,7 @@ class PathLossTest {
       second.member(1).fail();
 
       assertThatThrownBy(() -> second.write(CHUNK, 2, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
 
       PathLossReason why = awaitLost(second);
       assertThat(why.disk()).contains(second.status().members().get(1).disk());
@@ -154,7 +154,7 @@ class PathLossTest {
       second.member(0).fail();
       second.member(1).fail();
       assertThatThrownBy(() -> second.write(0, 1, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
       assertThat(second.array().hasKeptAll()).as("others go on with the disks").isTrue();
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
@@ -201,7 +201,7 @@ class PathLossTest {
       second.write(0, 2, 4096);
       second.member(0).fail();
       assertThatThrownBy(() -> second.write(0, 3, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
       assertThat(second.array().hasKeptAll()).isFalse();
     }

@@ -29,7 +29,7 @@ class PlantedChecksumProtocolBugsTest {
             "dlm/cluster/DeadNodeTakeover",
             "checksums.restoreSetting(array);",
             "")
-        .with("dlm/cluster/ArrayJoin", "FULL_RETRIES = 120;", "FULL_RETRIES = 2;")
+        .with("dlm/cluster/ClusteredArrayJoiner", "FULL_RETRIES = 120;", "FULL_RETRIES = 2;")
         .assertFoundBy(SCHEDULES + "aNodeJoinsAfterAnotherHasDiedDuringAChange", "being changed");
   }
 }

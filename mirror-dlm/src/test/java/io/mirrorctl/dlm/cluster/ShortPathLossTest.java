@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -39,7 +39,7 @@ class ShortPathLossTest {
             });
       }
       assertThatThrownBy(() -> second.write(0, 1, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
       assertThat(second.array().lost()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("in-sync", "in-sync");
@@ -70,7 +70,7 @@ class ShortPathLossTest {
             });
       }
       assertThatThrownBy(() -> second.write(0, 1, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("in-sync", "in-sync");
     }
@@ -93,7 +93,7 @@ class ShortPathLossTest {
             }
           });
       assertThatThrownBy(() -> second.write(0, 1, 4096))
-          .isInstanceOf(RetryElsewhereException.class);
+          .isInstanceOf(RetryOnAnyNodeException.class);
       assertThat(second.array().lost()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("faulty", "in-sync");

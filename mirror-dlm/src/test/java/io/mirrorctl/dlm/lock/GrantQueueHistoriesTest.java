@@ -19,7 +19,7 @@ import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Tests that {@link GrantQueue} behaves like {@link ReferenceDlm} in every history. */
+/** Tests that {@link LockGrantRules} behaves like {@link ReferenceDlm} in every history. */
 class GrantQueueHistoriesTest {
   private static final LockMode[] MODES = LockMode.values();
   private static final int STEPS = 25;
@@ -78,7 +78,7 @@ class GrantQueueHistoriesTest {
     private final BinaryOperator<LockRecord> bug;
     private final int owners;
     private final long[] lastRequest;
-    private final List<LockOp> lastOp = new ArrayList<>();
+    private final List<LockRecordOperation> lastOp = new ArrayList<>();
     private final ReferenceDlm model = new ReferenceDlm();
     private final StringBuilder story = new StringBuilder();
     private LockRecord record = LockRecord.NEW;
@@ -91,7 +91,7 @@ class GrantQueueHistoriesTest {
       owners = random.nextInt(2, 7);
       lastRequest = new long[owners];
       for (int i = 0; i < owners; i++) {
-        lastOp.add(new LockOp.Cancel());
+        lastOp.add(new LockRecordOperation.Cancel());
       }
     }
 
@@ -120,27 +120,29 @@ class GrantQueueHistoriesTest {
         }
       }
       story.append("\npurge ").append(dead);
-      record = GrantQueue.purge(record, owner -> dead.contains(owner.slot()), 7);
+      record = LockGrantRules.purge(record, owner -> dead.contains(owner.slot()), 7);
       model.purge(dead);
     }
 
     private void operate(int number) {
       boolean again = random.nextInt(12) == 0 && lastRequest[number] > 0;
-      LockOp op = again ? lastOp.get(number) : choose(number);
+      LockRecordOperation op = again ? lastOp.get(number) : choose(number);
       long request = again ? lastRequest[number] : ++requests;
       lastOp.set(number, op);
       lastRequest[number] = request;
       story.append("\n%d #%d %s".formatted(number, request, op));
-      if (again && op instanceof LockOp.Acquire && notDone(number, request)) {
+      if (again && op instanceof LockRecordOperation.Acquire && notDone(number, request)) {
         return;
       }
-      GrantQueue.Result result = GrantQueue.apply(record, owner(number), request, op, 7);
+      LockGrantRules.Result result = LockGrantRules.apply(record, owner(number), request, op, 7);
       String expected =
           switch (op) {
-            case LockOp.Acquire(LockRequest ask) ->
+            case LockRecordOperation.Acquire(LockRequest ask) ->
                 model.ask(number, request, ask.mode(), ask.noQueue(), ask.value().orElse(null));
-            case LockOp.Cancel _, LockOp.Withdraw _ -> model.cancel(number, request);
-            case LockOp.Unlock(Optional<Bytes> value) -> model.unlock(number, value.orElse(null));
+            case LockRecordOperation.Cancel _, LockRecordOperation.Withdraw _ ->
+                model.cancel(number, request);
+            case LockRecordOperation.Unlock(Optional<Bytes> value) ->
+                model.unlock(number, value.orElse(null));
           };
       assertThat(result.outcome()).as("seed %d%s", seed, story).hasToString(expected);
       record = result.record();
@@ -152,17 +154,19 @@ class GrantQueueHistoriesTest {
       return lkb != null && lkb.requested != null && lkb.lastId != request;
     }
 
-    private LockOp choose(int number) {
+    private LockRecordOperation choose(int number) {
       ReferenceDlm.Lkb lkb = model.find(number);
       boolean queued = lkb != null && lkb.requested != null;
       if (queued || random.nextInt(15) == 0) {
-        return random.nextInt(3) == 0 ? new LockOp.Unlock(value()) : new LockOp.Cancel();
+        return random.nextInt(3) == 0
+            ? new LockRecordOperation.Unlock(value())
+            : new LockRecordOperation.Cancel();
       }
       if (lkb != null && random.nextInt(8) == 0) {
-        return new LockOp.Unlock(value());
+        return new LockRecordOperation.Unlock(value());
       }
       LockMode mode = MODES[random.nextInt(MODES.length)];
-      return new LockOp.Acquire(
+      return new LockRecordOperation.Acquire(
           new LockRequest(mode, value(), Bytes.EMPTY, random.nextInt(5) == 0));
     }
 

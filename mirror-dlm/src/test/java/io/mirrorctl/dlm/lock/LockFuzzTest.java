@@ -29,8 +29,8 @@ class LockFuzzTest {
 
   static void lockspaceView(byte[] input) {
     try {
-      ViewRecord view = ViewRecordCodec.decode(Bytes.of(input));
-      assertThat(ViewRecordCodec.decode(ViewRecordCodec.encode(view))).isEqualTo(view);
+      LockspaceMembershipRecord view = LockspaceViewCodec.decode(Bytes.of(input));
+      assertThat(LockspaceViewCodec.decode(LockspaceViewCodec.encode(view))).isEqualTo(view);
       assertThat(view.slots()).hasSizeLessThanOrEqualTo(LockspaceSettings.MAX_SLOTS);
       assertThat(view.dying()).allMatch(slot -> view.slots().get(slot) instanceof SlotState.Member);
     } catch (MalformedRecordException e) {

@@ -10,8 +10,8 @@ import java.util.Optional;
 import java.util.TreeMap;
 
 /**
- * The in-memory records of a lockspace, which only the rules of {@link GrantQueue} change. Owners
- * are slots.
+ * The in-memory records of a lockspace, which only the rules of {@link LockGrantRules} change.
+ * Owners are slots.
  */
 public final class LockRecords {
   private final Map<String, LockRecord> records = new TreeMap<>();
@@ -36,21 +36,24 @@ public final class LockRecords {
   /** Requests a mode. */
   public Outcome ask(int slot, String resource, LockRequest request) {
     var result =
-        GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Acquire(request), 0);
+        LockGrantRules.apply(
+            of(resource), owner(slot), ++requests, new LockRecordOperation.Acquire(request), 0);
     records.put(resource, result.record());
     return Outcome.valueOf(result.outcome().name());
   }
 
   /** Cancels a request. Returns false if it has already been granted. */
   public boolean cancel(int slot, String resource) {
-    var result = GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Cancel(), 0);
+    var result =
+        LockGrantRules.apply(
+            of(resource), owner(slot), ++requests, new LockRecordOperation.Cancel(), 0);
     records.put(resource, result.record());
-    return result.outcome() == GrantQueue.Outcome.CANCELLED;
+    return result.outcome() == LockGrantRules.Outcome.CANCELLED;
   }
 
   /** Removes a dead owner from all records. */
   public void purge(int slot) {
-    records.replaceAll((_, record) -> GrantQueue.purge(record, owner(slot)::equals, 0));
+    records.replaceAll((_, record) -> LockGrantRules.purge(record, owner(slot)::equals, 0));
   }
 
   /** Returns the owner's grant, or empty if the owner is waiting or has no lock on the resource. */

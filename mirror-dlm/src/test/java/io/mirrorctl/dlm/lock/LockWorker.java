@@ -203,7 +203,7 @@ final class LockWorker implements LockspaceListener {
       modes.computeIfAbsent(wish.resource(), _ -> EnumSet.noneOf(LockMode.class)).add(wish.mode());
       LockRequest request = LockRequest.to(wish.mode());
       long value = 0;
-      if (before.filter(mode -> GrantQueue.writes(mode, wish.mode())).isPresent()
+      if (before.filter(mode -> LockGrantRules.writes(mode, wish.mode())).isPresent()
           && !values.containsKey(wish.resource())
           && !wish.resource().equals(LockSimulation.WITHOUT_VALUE)
           && random.nextInt(4) > (bursts.containsKey(wish.resource()) ? 2 : 0)) {

@@ -7,7 +7,7 @@ import java.util.Set;
 
 /**
  * A reference model of one DLM resource, following Linux's fs/dlm/lock.c: three lists of locks, and
- * independent copies of the tables. It shares only the mode names with {@link GrantQueue}.
+ * independent copies of the tables. It shares only the mode names with {@link LockGrantRules}.
  */
 final class ReferenceDlm {
   private static final String MODES = "NL CR CW PR PW EX";

@@ -65,10 +65,10 @@ class FencingPolicyTest {
     return member.answer(member.membership().requireFencing(required));
   }
 
-  private ViewMember inView(int node) {
+  private MembershipViewEntry inView(int node) {
     StoreEntry entry = servers.peek(MembershipZnodes.VIEW).orElseThrow();
     try {
-      return ViewCodec.decode(MembershipZnodes.VIEW, entry.data()).node(node).orElseThrow();
+      return ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.data()).node(node).orElseThrow();
     } catch (UnreadableRecordException e) {
       throw new AssertionError(e);
     }
@@ -218,7 +218,7 @@ class FencingPolicyTest {
    * Returns a member whose fence agent always succeeds and records the nodes that it was asked to
    * fence.
    */
-  private SimulatedMember asking(int number, PastIncarnations past) {
+  private SimulatedMember asking(int number, PastIncarnationIoTracker past) {
     return new SimulatedMember(
         simulation,
         servers,
@@ -234,8 +234,8 @@ class FencingPolicyTest {
 
   @Test
   void aNodeThatWasPausedChecksWhetherTheOthersReturnedBeforeFencingThem() {
-    SimulatedMember one = asking(1, new PastIncarnations()).joinNow();
-    var lives = List.of(new PastIncarnations(), new PastIncarnations());
+    SimulatedMember one = asking(1, new PastIncarnationIoTracker()).joinNow();
+    var lives = List.of(new PastIncarnationIoTracker(), new PastIncarnationIoTracker());
     SimulatedMember two = asking(2, lives.getFirst()).joinNow();
     SimulatedMember three = asking(3, lives.getLast()).joinNow();
     run(10);
@@ -259,9 +259,9 @@ class FencingPolicyTest {
 
   @Test
   void aNodeThatDiesAloneIsFencedWithoutAGracePeriod() {
-    asking(1, new PastIncarnations()).joinNow();
-    SimulatedMember two = asking(2, new PastIncarnations()).joinNow();
-    asking(3, new PastIncarnations()).joinNow();
+    asking(1, new PastIncarnationIoTracker()).joinNow();
+    SimulatedMember two = asking(2, new PastIncarnationIoTracker()).joinNow();
+    asking(3, new PastIncarnationIoTracker()).joinNow();
     run(10);
     two.node().kill();
     run(11);
@@ -270,9 +270,9 @@ class FencingPolicyTest {
 
   @Test
   void aNodeThatNeverReturnsFromAnOutageIsFencedAfterTheGracePeriod() {
-    PastIncarnations past = new PastIncarnations();
+    PastIncarnationIoTracker past = new PastIncarnationIoTracker();
     SimulatedMember one = asking(1, past).joinNow();
-    SimulatedMember two = asking(2, new PastIncarnations()).joinNow();
+    SimulatedMember two = asking(2, new PastIncarnationIoTracker()).joinNow();
     two.node().kill();
     servers.expire(one.store().sessionId());
     assertThat(simulation.runUntil(() -> one.halted().isPresent(), LONG)).isTrue();
@@ -286,7 +286,7 @@ class FencingPolicyTest {
 
   @Test
   void aNodeWhoseRequestsHangIsNotVouchedForByItsOwnAgent() {
-    PastIncarnations past = new PastIncarnations();
+    PastIncarnationIoTracker past = new PastIncarnationIoTracker();
     SimulatedMember one = asking(1, past).joinNow();
     one.waitAt("halted");
     servers.expire(one.store().sessionId());
@@ -308,10 +308,10 @@ class FencingPolicyTest {
 
   @Test
   void theWordOfANodeIsForItsOwnSessionOnly() {
-    PastIncarnations past = new PastIncarnations();
+    PastIncarnationIoTracker past = new PastIncarnationIoTracker();
     past.ending(new Incarnation(2, 2), 1234).complete(null);
     SimulatedMember one = asking(1, past).joinNow();
-    SimulatedMember two = asking(2, new PastIncarnations()).joinNow();
+    SimulatedMember two = asking(2, new PastIncarnationIoTracker()).joinNow();
     run(10);
     assertThat(two.id()).isEqualTo(new Incarnation(2, 2));
     one.answer(one.membership().forceRegroup("test"));

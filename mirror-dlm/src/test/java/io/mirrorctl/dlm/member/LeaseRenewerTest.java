@@ -42,7 +42,7 @@ class LeaseRenewerTest {
     var servers = new SimulatedZooKeeper(simulation);
     SimulatedNode node = simulation.node("n1");
     boolean[] full = {false};
-    StoreConnector connector =
+    CoordinationStoreConnector connector =
         timeout ->
             servers
                 .begin(node, timeout)

@@ -165,15 +165,15 @@ final class MemberChecks {
     }
     ClusterView next = read(servers.peek(MembershipZnodes.VIEW).orElseThrow());
     ClusterView marked = view;
-    for (Incarnation id : next.ids(ViewMember::vouched)) {
-      marked = RegroupRules.fenceConfirmed(marked, id);
+    for (Incarnation id : next.ids(MembershipViewEntry::vouched)) {
+      marked = ClusterViewTransitionRules.fenceConfirmed(marked, id);
     }
     return next.equals(marked);
   }
 
   private ClusterView read(StoreEntry entry) {
     try {
-      return ViewCodec.decode(MembershipZnodes.VIEW, entry.data());
+      return ClusterViewCodec.decode(MembershipZnodes.VIEW, entry.data());
     } catch (UnreadableRecordException e) {
       throw new AssertionError(simulation + ": " + e.getMessage(), e);
     }
@@ -181,7 +181,7 @@ final class MemberChecks {
 
   private void changed(ClusterView next, long session) {
     if (next.epoch() == view.epoch()) {
-      boolean nobodyLeft = next.members().stream().noneMatch(ViewMember::takesPart);
+      boolean nobodyLeft = next.members().stream().noneMatch(MembershipViewEntry::takesPart);
       check(
           next.stage() == view.stage()
               || next.stage() == view.stage().next()
@@ -189,7 +189,9 @@ final class MemberChecks {
           "from %s to %s in epoch %d".formatted(view.stage(), next.stage(), next.epoch()));
       if (next.stage() != view.stage()) {
         next.active().forEach(id -> isHeld(id, next));
-        next.members().stream().filter(ViewMember::takesPart).forEach(m -> hasPassed(m, next));
+        next.members().stream()
+            .filter(MembershipViewEntry::takesPart)
+            .forEach(m -> hasPassed(m, next));
       }
     } else {
       check(next.epoch() == view.epoch() + 1, "epoch " + next.epoch());
@@ -197,12 +199,12 @@ final class MemberChecks {
       check(
           next.stage() == Stage.HOLD
               || (next.stage() == Stage.PUT_OFF && view.stage() == Stage.HOLD)
-              || next.members().stream().noneMatch(ViewMember::takesPart),
+              || next.members().stream().noneMatch(MembershipViewEntry::takesPart),
           "from %s to %s".formatted(view.stage(), next.stage()));
       check(
           next.stage() != Stage.PUT_OFF || !newViewSince,
           "I/O runs again though some go by a new view");
-      next.ids(m -> m.state() == ViewMember.State.QUIET)
+      next.ids(m -> m.state() == MembershipViewEntry.State.QUIET)
           .forEach(id -> check(isAway(id), id + " is quiet but not away"));
     }
     switch (next.stage()) {
@@ -210,14 +212,14 @@ final class MemberChecks {
       case RESUME, STABLE -> newViewSince = false;
       default -> {}
     }
-    next.members().stream().filter(ViewMember::isOut).forEach(m -> left.add(m.id()));
+    next.members().stream().filter(MembershipViewEntry::isOut).forEach(m -> left.add(m.id()));
     next.news().stream().filter(item -> !news.contains(item)).forEach(news::add);
     Set<Incarnation> gone = new HashSet<>(view.active());
     next.active().forEach(gone::remove);
     gone.forEach(id -> leaseIsOver(id, "the view of epoch " + next.epoch()));
     gone.stream().filter(id -> sessions.get(id) != session).forEach(id -> isFenced(id, next));
     next.members().stream()
-        .filter(ViewMember::vouched)
+        .filter(MembershipViewEntry::vouched)
         .forEach(m ->
             check(
                 fenced.contains(m.id()) || vouched.contains(m.id().node()) || hasEnded(m.id()),
@@ -248,7 +250,7 @@ final class MemberChecks {
           .filter(report -> report.by().equals(winner) || report.of().equals(winner))
           .flatMap(report -> Stream.of(report.by(), report.of()))
           .flatMap(id -> next.member(id).stream())
-          .filter(member -> member.vote() == ViewMember.Vote.LOST)
+          .filter(member -> member.vote() == MembershipViewEntry.Vote.LOST)
           .forEach(member -> losers.add(member.id()));
     }
   }
@@ -278,10 +280,10 @@ final class MemberChecks {
   }
 
   private void isFenced(Incarnation id, ClusterView next) {
-    ViewMember before = view.member(id).orElseThrow();
+    MembershipViewEntry before = view.member(id).orElseThrow();
     check(
         !fencingRequired
-            || before.state() == ViewMember.State.STOPPING
+            || before.state() == MembershipViewEntry.State.STOPPING
             || before.vouched()
             || fenced.contains(id),
         "%s is gone with epoch %d, and not fenced".formatted(id, next.epoch()));
@@ -316,7 +318,7 @@ final class MemberChecks {
   }
 
   /** Checks that the member has completed the work of the previous stage. */
-  private void hasPassed(ViewMember member, ClusterView next) {
+  private void hasPassed(MembershipViewEntry member, ClusterView next) {
     process(member.id())
         .ifPresent(process -> {
           Set<String> did = passed.getOrDefault(process, Set.of());
@@ -339,7 +341,8 @@ final class MemberChecks {
         });
   }
 
-  private static List<ClusterView.MemberEvent> ownNews(ViewMember member, ClusterView next) {
+  private static List<ClusterView.MemberEvent> ownNews(
+      MembershipViewEntry member, ClusterView next) {
     boolean joined =
         next.news().stream()
             .anyMatch(
@@ -426,8 +429,10 @@ final class MemberChecks {
     return (settling && !view.stable())
         || members.stream()
             .filter(MembershipSimulationNode::isUp)
-            .filter(
-                m -> view.member(m.id().orElseThrow()).filter(ViewMember::takesPart).isPresent())
+            .filter(m ->
+                view.member(m.id().orElseThrow())
+                    .filter(MembershipViewEntry::takesPart)
+                    .isPresent())
             .allMatch(MembershipSimulationNode::ioRuns);
   }
 

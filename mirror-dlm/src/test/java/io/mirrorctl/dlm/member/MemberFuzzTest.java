@@ -21,11 +21,11 @@ class MemberFuzzTest {
   }
 
   static void clusterView(byte[] input) {
-    check(input, bytes -> ViewCodec.encode(ViewCodec.decode("p", bytes)));
+    check(input, bytes -> ClusterViewCodec.encode(ClusterViewCodec.decode("p", bytes)));
   }
 
   static void clusterRecord(byte[] input) {
-    check(input, bytes -> ClusterRecord.decode("p", bytes).encode());
+    check(input, bytes -> StoredClusterSettings.decode("p", bytes).encode());
   }
 
   static void memberRecord(byte[] input) {

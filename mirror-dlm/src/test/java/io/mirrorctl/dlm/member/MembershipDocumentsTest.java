@@ -27,9 +27,9 @@ class MembershipDocumentsTest {
   @Test
   void theExamplesAreDecodedAndEncodedToTheSameBytes() throws Exception {
     Bytes view = example("view");
-    assertThat(ViewCodec.encode(ViewCodec.decode("v", view))).isEqualTo(view);
+    assertThat(ClusterViewCodec.encode(ClusterViewCodec.decode("v", view))).isEqualTo(view);
     Bytes cluster = example("cluster");
-    assertThat(ClusterRecord.decode("c", cluster).encode()).isEqualTo(cluster);
+    assertThat(StoredClusterSettings.decode("c", cluster).encode()).isEqualTo(cluster);
     Bytes fencing = example("fencing");
     assertThat(FencingRecord.decode("f", fencing).encode()).isEqualTo(fencing);
     Bytes member = example("member");
@@ -38,7 +38,7 @@ class MembershipDocumentsTest {
 
   @Test
   void theExampleOfAViewMeansWhatItSays() throws Exception {
-    ClusterView view = ViewCodec.decode("v", example("view"));
+    ClusterView view = ClusterViewCodec.decode("v", example("view"));
     assertThat(view.epoch()).isEqualTo(12);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_1);
     assertThat(view.nextIncarnation()).isEqualTo(10);
@@ -46,8 +46,8 @@ class MembershipDocumentsTest {
     assertThat(view.owner()).isEmpty();
     assertThat(view.active()).containsExactly(new Incarnation(1, 7), new Incarnation(3, 9));
     assertThat(view.dead()).containsExactly(new Incarnation(2, 8));
-    ViewMember three = view.node(3).orElseThrow();
-    assertThat(three.state()).isEqualTo(ViewMember.State.JOINING);
+    MembershipViewEntry three = view.node(3).orElseThrow();
+    assertThat(three.state()).isEqualTo(MembershipViewEntry.State.JOINING);
     assertThat(three.session()).isEqualTo(-144115188075855872L);
     assertThat(three.leaseLength().toMillis()).isEqualTo(6_000);
     assertThat(three.passed()).contains(Stage.CLEAN_UP_1);
@@ -74,7 +74,7 @@ class MembershipDocumentsTest {
       })
   void aBrokenViewIsRefusedByName(String was, String is, String why) throws Exception {
     Bytes broken = Bytes.utf8(example("view").text().replace(was.strip(), is.strip()));
-    Assertions.assertThatThrownBy(() -> ViewCodec.decode("/cluster/view", broken))
+    Assertions.assertThatThrownBy(() -> ClusterViewCodec.decode("/cluster/view", broken))
         .isInstanceOf(UnreadableRecordException.class)
         .hasMessageStartingWith("/cluster/view: ")
         .hasMessageContaining(why.strip());

@@ -182,13 +182,13 @@ final class MembershipSimulation {
    * Returns the earlier incarnations of a node, which the next incarnation knows if the process has
    * survived.
    */
-  private PastIncarnations past(int number) {
+  private PastIncarnationIoTracker past(int number) {
     return members.reversed().stream()
         .filter(m -> m.number() == number)
         .findFirst()
         .filter(m -> !m.node().isKilled())
         .map(MembershipSimulationNode::past)
-        .orElseGet(PastIncarnations::new);
+        .orElseGet(PastIncarnationIoTracker::new);
   }
 
   private MembershipSimulationNode any() {

@@ -32,7 +32,7 @@ final class MembershipSimulationNode implements MembershipListener {
   private final List<CompletableFuture<Void>> hanging = new ArrayList<>();
   private final boolean mayHang;
   private final boolean stubborn;
-  private final PastIncarnations past;
+  private final PastIncarnationIoTracker past;
   private Optional<SimulatedStoreClient> store = Optional.empty();
   private Optional<JoinResult> joined = Optional.empty();
   private boolean over;
@@ -50,7 +50,7 @@ final class MembershipSimulationNode implements MembershipListener {
       Duration ioMargin,
       boolean stubborn,
       boolean hasAgent,
-      PastIncarnations past,
+      PastIncarnationIoTracker past,
       Optional<SplittableRandom> arbiter) {
     this.checks = checks;
     this.number = number;
@@ -119,7 +119,7 @@ final class MembershipSimulationNode implements MembershipListener {
   }
 
   /** Returns the state that the next incarnation inherits if the process survives. */
-  PastIncarnations past() {
+  PastIncarnationIoTracker past() {
     return past;
   }
 

@@ -204,7 +204,7 @@ class MembershipTest extends MemberSetup {
 
   private Stage stage() {
     try {
-      return ViewCodec.decode(
+      return ClusterViewCodec.decode(
               MembershipZnodes.VIEW, servers.peek(MembershipZnodes.VIEW).orElseThrow().data())
           .stage();
     } catch (UnreadableRecordException e) {

@@ -43,7 +43,7 @@ final class OutageSimulation {
   /** A machine that runs successive incarnations of a node. */
   private final class Host implements MembershipListener {
     private final int number;
-    private PastIncarnations past = new PastIncarnations();
+    private PastIncarnationIoTracker past = new PastIncarnationIoTracker();
     private SimulatedNode process;
     private Membership membership;
     private int lives;
@@ -121,7 +121,7 @@ final class OutageSimulation {
 
     void restart() {
       killed = false;
-      past = new PastIncarnations();
+      past = new PastIncarnationIoTracker();
       live();
     }
 

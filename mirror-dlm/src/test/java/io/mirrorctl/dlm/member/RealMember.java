@@ -34,7 +34,7 @@ final class RealMember implements MembershipListener, AutoCloseable {
   RealMember(String servers, String root, int node, Heartbeat heartbeat, Consumer<String> also) {
     this.also = also;
     loop = Loop.start("member-" + node, (_, bug) -> tell("bug " + bug));
-    StoreConnector connector =
+    CoordinationStoreConnector connector =
         timeout ->
             ZooKeeperStore.connect(
                     ZooKeeperOptions.of(servers, root)

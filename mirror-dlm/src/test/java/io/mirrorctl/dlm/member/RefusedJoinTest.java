@@ -55,7 +55,7 @@ class RefusedJoinTest {
   }
 
   private CompletableFuture<JoinResult> join(ZooKeeperOptions options, Duration timeout) {
-    StoreConnector connector =
+    CoordinationStoreConnector connector =
         session ->
             ZooKeeperStore.connect(options.withSessionTimeout(session), loop)
                 .thenApply(Store.class::cast);

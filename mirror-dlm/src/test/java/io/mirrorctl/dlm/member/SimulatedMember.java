@@ -43,7 +43,7 @@ final class SimulatedMember implements MembershipListener {
       UnaryOperator<MemberPorts> with) {
     this.simulation = simulation;
     this.node = simulation.node("n" + settings.node());
-    StoreConnector connector = timeout -> connect(servers, timeout);
+    CoordinationStoreConnector connector = timeout -> connect(servers, timeout);
     this.membership =
         Membership.of(
             settings, with.apply(MemberPorts.of(node.loop(), node.env(), connector, this)));

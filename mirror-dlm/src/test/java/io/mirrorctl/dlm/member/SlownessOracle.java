@@ -61,11 +61,11 @@ final class SlownessOracle {
 
   /** Records progress for each member that has passed a new stage. */
   void changed(ClusterView before, ClusterView next) {
-    for (ViewMember member : next.members()) {
+    for (MembershipViewEntry member : next.members()) {
       Incarnation id = member.id();
       boolean owes = !next.stable() && member.takesPart() && !member.hasPassed(next.stage());
       boolean gotOn =
-          !before.member(id).map(ViewMember::passed).equals(Optional.of(member.passed()))
+          !before.member(id).map(MembershipViewEntry::passed).equals(Optional.of(member.passed()))
               && member.passed().isPresent();
       if (!owes || gotOn) {
         seeWhetherLate(id);

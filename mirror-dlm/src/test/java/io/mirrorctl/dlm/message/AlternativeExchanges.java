@@ -14,7 +14,7 @@ public final class AlternativeExchanges {
   /** Returns a channel with one ack lock for all receivers, as in md-cluster. */
   public static BroadcastChannel sharedAck(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
-    var locks = new LockspaceChannelLocks(lockspace);
+    var locks = new LockspaceMessagingLocks(lockspace);
     var channel =
         new BroadcastChannel(
             locks,

@@ -35,10 +35,10 @@ abstract class BroadcastContract {
   private static ExchangeTable.Row row(ChannelTestCluster world, int sender, int receiver) {
     String ack = world.nodes.get(receiver).channel.ownAck();
     return new ExchangeTable.Row(
-        world.mode(sender, ChannelLocks.TOKEN),
-        world.mode(sender, ChannelLocks.MESSAGE),
+        world.mode(sender, BroadcastProtocolLocks.TOKEN),
+        world.mode(sender, BroadcastProtocolLocks.MESSAGE),
         world.mode(sender, ack),
-        world.mode(receiver, ChannelLocks.MESSAGE),
+        world.mode(receiver, BroadcastProtocolLocks.MESSAGE),
         world.mode(receiver, ack));
   }
 
@@ -310,7 +310,10 @@ abstract class BroadcastContract {
     assertThat(world.done(leaver.channel.send(new Remove(1)).outcome()))
         .isInstanceOf(NotSent.class);
     for (String resource :
-        List.of(ChannelLocks.TOKEN, ChannelLocks.MESSAGE, leaver.channel.ownAck())) {
+        List.of(
+            BroadcastProtocolLocks.TOKEN,
+            BroadcastProtocolLocks.MESSAGE,
+            leaver.channel.ownAck())) {
       assertThat(world.mode(leaver.slot, resource)).isEqualTo("-");
     }
   }

@@ -173,7 +173,7 @@ class ChannelOnStoreTest {
             assertThat(node.halts).singleElement().asString().contains("deadlock", "message"));
   }
 
-  private static MessageExchange original(ChannelState state) {
+  private static BroadcastLockProtocol original(BroadcastChannelState state) {
     return new SharedAckExchange(state, new MessageLockModePair(LockMode.CR, LockMode.EX));
   }
 }

@@ -236,7 +236,10 @@ abstract class ChannelTestCluster {
     for (Node node : nodes) {
       text.append("n%d".formatted(node.slot));
       for (String resource :
-          List.of(ChannelLocks.TOKEN, ChannelLocks.MESSAGE, node.channel.ownAck())) {
+          List.of(
+              BroadcastProtocolLocks.TOKEN,
+              BroadcastProtocolLocks.MESSAGE,
+              node.channel.ownAck())) {
         text.append(' ').append(resource).append(' ').append(mode(node.slot, resource));
       }
       text.append("; ");

@@ -55,9 +55,11 @@ class ClusterMessageFuzzTest {
   static void tokenBlock(byte[] input) {
     var block = new ValueBlock(Bytes.of(Arrays.copyOf(input, ValueBlock.BYTES)), true);
     try {
-      TokenLockValue token = TokenLockValue.decode(block);
-      assertThat(TokenLockValue.decode(new ValueBlock(token.encode(), true))).isEqualTo(token);
-      assertThat(TokenLockValue.decode(new ValueBlock(block.content(), false)).interrupted())
+      BroadcastTokenValueBlock token = BroadcastTokenValueBlock.decode(block);
+      assertThat(BroadcastTokenValueBlock.decode(new ValueBlock(token.encode(), true)))
+          .isEqualTo(token);
+      assertThat(
+              BroadcastTokenValueBlock.decode(new ValueBlock(block.content(), false)).interrupted())
           .isTrue();
     } catch (IllegalArgumentException e) {
       assertThat(e).hasMessageContaining("version");

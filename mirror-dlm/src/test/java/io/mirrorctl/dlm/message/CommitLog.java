@@ -94,10 +94,10 @@ final class CommitLog {
   private static ExchangeTable.Row row(Map<String, Bytes> now, int sender, int receiver) {
     String ack = PerReceiverAckExchange.ack(receiver);
     return new ExchangeTable.Row(
-        mode(now, ChannelLocks.TOKEN, sender),
-        mode(now, ChannelLocks.MESSAGE, sender),
+        mode(now, BroadcastProtocolLocks.TOKEN, sender),
+        mode(now, BroadcastProtocolLocks.MESSAGE, sender),
         mode(now, ack, sender),
-        mode(now, ChannelLocks.MESSAGE, receiver),
+        mode(now, BroadcastProtocolLocks.MESSAGE, receiver),
         mode(now, ack, receiver));
   }
 

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockRequest;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.store.Bytes;
@@ -114,7 +114,8 @@ class ForeignMemberTest {
             List.of(
                 ResourceRequest.message(LockMode.EX),
                 new ResourceRequest(
-                    ChannelLocks.MESSAGE, LockRequest.to(LockMode.NL).writing(Bytes.of(message))),
+                    BroadcastProtocolLocks.MESSAGE,
+                    LockRequest.to(LockMode.NL).writing(Bytes.of(message))),
                 ResourceRequest.of(sender.channel.ownAck(), LockMode.EX)))
         .thenApply(ran -> ran.grants().getLast().notes().get(sender.slot));
   }

@@ -8,14 +8,15 @@ import java.util.function.Function;
 /** A test cluster whose nodes use {@link InMemoryExchangeLocks}. */
 final class InMemoryChannelTestCluster extends ChannelTestCluster {
   final InMemoryExchangeLocks locks = new InMemoryExchangeLocks(simulation);
-  private final Function<ChannelState, MessageExchange> exchange;
+  private final Function<BroadcastChannelState, BroadcastLockProtocol> exchange;
   private final Map<Integer, InMemoryExchangeLocks.Member> members = new HashMap<>();
 
   InMemoryChannelTestCluster(long seed) {
     this(seed, PerReceiverAckExchange::new);
   }
 
-  InMemoryChannelTestCluster(long seed, Function<ChannelState, MessageExchange> exchange) {
+  InMemoryChannelTestCluster(
+      long seed, Function<BroadcastChannelState, BroadcastLockProtocol> exchange) {
     super(seed);
     this.exchange = exchange;
   }

@@ -6,7 +6,7 @@ import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
@@ -281,7 +281,7 @@ final class InMemoryExchangeLocks {
   }
 
   /** One node's view of the locks. */
-  final class Member implements ChannelLocks {
+  final class Member implements BroadcastProtocolLocks {
     private final SimulatedNode node;
     private final int slot;
     private final List<Run> runs = new ArrayList<>();

@@ -44,7 +44,7 @@ class RareFailureTimingTest {
     var published = new AtomicBoolean();
     world.servers.onCommit(done -> {
       if (isBy(world, next, done)
-          && writes(done, "/locks/" + ChannelLocks.MESSAGE)
+          && writes(done, "/locks/" + BroadcastProtocolLocks.MESSAGE)
           && !published.getAndSet(true)) {
         long late = world.simulation.random().nextLong(20_000_000);
         world.simulation.after(Duration.ofNanos(late), next::kill);
@@ -127,7 +127,7 @@ class RareFailureTimingTest {
       var sender = world.joined();
       var receiver = world.joined();
       var dying = world.start();
-      convert(world, world.members.get(dying.slot).lockspace.lock(ChannelLocks.MESSAGE));
+      convert(world, world.members.get(dying.slot).lockspace.lock(BroadcastProtocolLocks.MESSAGE));
       dying.kill();
       world.simulation.run(Duration.ofSeconds(20));
       var foreign = world.start();

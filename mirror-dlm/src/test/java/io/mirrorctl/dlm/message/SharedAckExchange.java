@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -15,18 +15,18 @@ import java.util.function.Consumer;
  * The exchange protocol of Linux md-cluster: all receivers hold one shared {@code ack} lock, and
  * they all hold {@code message} in turn.
  */
-final class SharedAckExchange implements MessageExchange {
-  private final ChannelState state;
+final class SharedAckExchange implements BroadcastLockProtocol {
+  private final BroadcastChannelState state;
   private final MessageLockModePair modes;
 
-  SharedAckExchange(ChannelState state, MessageLockModePair modes) {
+  SharedAckExchange(BroadcastChannelState state, MessageLockModePair modes) {
     this.state = state;
     this.modes = modes;
   }
 
   @Override
   public String ownAck() {
-    return ChannelLocks.ACK;
+    return BroadcastProtocolLocks.ACK;
   }
 
   @Override
@@ -36,7 +36,7 @@ final class SharedAckExchange implements MessageExchange {
       asks.add(ResourceRequest.message(LockMode.EX));
     }
     asks.add(ResourceRequest.message(modes.published()).writing(value));
-    asks.add(ResourceRequest.of(ChannelLocks.ACK, LockMode.EX));
+    asks.add(ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.EX));
     return asks;
   }
 
@@ -46,7 +46,7 @@ final class SharedAckExchange implements MessageExchange {
       told.accept(answers(ran));
     } else {
       state.run(
-          List.of(ResourceRequest.of(ChannelLocks.ACK, LockMode.EX)),
+          List.of(ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.EX)),
           again -> told.accept(answers(again)));
     }
   }
@@ -63,7 +63,8 @@ final class SharedAckExchange implements MessageExchange {
   @Override
   public List<ResourceRequest> close() {
     return List.of(
-        ResourceRequest.of(ChannelLocks.ACK, LockMode.CR), ResourceRequest.message(LockMode.NL));
+        ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.CR),
+        ResourceRequest.message(LockMode.NL));
   }
 
   @Override
@@ -76,9 +77,9 @@ final class SharedAckExchange implements MessageExchange {
   @Override
   public List<ResourceRequest> answer(Bytes note) {
     return List.of(
-        ResourceRequest.of(ChannelLocks.ACK, LockMode.NL).noting(note),
+        ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.NL).noting(note),
         ResourceRequest.message(modes.answered()),
-        ResourceRequest.of(ChannelLocks.ACK, LockMode.CR),
+        ResourceRequest.of(BroadcastProtocolLocks.ACK, LockMode.CR),
         ResourceRequest.message(LockMode.NL));
   }
 
@@ -89,6 +90,6 @@ final class SharedAckExchange implements MessageExchange {
 
   @Override
   public String waitsOn() {
-    return ChannelLocks.MESSAGE;
+    return BroadcastProtocolLocks.MESSAGE;
   }
 }

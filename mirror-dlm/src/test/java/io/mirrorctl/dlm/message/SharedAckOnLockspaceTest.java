@@ -16,6 +16,6 @@ class SharedAckOnLockspaceTest extends BroadcastContract {
 
   @Override
   void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver) {
-    assertThat(world.mode(receiver.slot, ChannelLocks.MESSAGE)).isEqualTo("CR->PR");
+    assertThat(world.mode(receiver.slot, BroadcastProtocolLocks.MESSAGE)).isEqualTo("CR->PR");
   }
 }

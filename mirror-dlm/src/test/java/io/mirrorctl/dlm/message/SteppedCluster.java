@@ -30,7 +30,7 @@ final class SteppedCluster {
    *     of it
    */
   record Rules(
-      Function<ChannelState, MessageExchange> exchange,
+      Function<BroadcastChannelState, BroadcastLockProtocol> exchange,
       boolean leaseCounts,
       boolean copiesWhenTold) {
     static final Rules PRODUCT = new Rules(PerReceiverAckExchange::new, true, true);

@@ -17,7 +17,7 @@ import java.util.concurrent.CompletableFuture;
  * control. The result of a commit is delivered immediately, because delaying it would change
  * nothing that delaying the recipient's next commit does not.
  */
-final class SteppedLocks implements ChannelLocks {
+final class SteppedLocks implements BroadcastProtocolLocks {
   /** A request in flight. */
   private interface Work {
     void commit();

@@ -48,7 +48,7 @@ final class SteppedNode implements ChannelListener, Loop {
       int slot,
       LockRecords records,
       DeterministicScheduler threads,
-      Function<ChannelState, MessageExchange> exchange) {
+      Function<BroadcastChannelState, BroadcastLockProtocol> exchange) {
     this.slot = slot;
     locks = new SteppedLocks(records, slot, members);
     channel = new BroadcastChannel(locks, this, Duration.ofSeconds(1), this, exchange);

@@ -29,14 +29,15 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
   final SimulatedZooKeeper servers = new SimulatedZooKeeper(simulation);
   final Map<Integer, Member> members = new HashMap<>();
   private final Set<Long> view = new HashSet<>();
-  private final Function<ChannelState, MessageExchange> exchange;
+  private final Function<BroadcastChannelState, BroadcastLockProtocol> exchange;
   private long nextIncarnation = 1;
 
   StoreChannelTestCluster(long seed) {
     this(seed, PerReceiverAckExchange::new);
   }
 
-  StoreChannelTestCluster(long seed, Function<ChannelState, MessageExchange> exchange) {
+  StoreChannelTestCluster(
+      long seed, Function<BroadcastChannelState, BroadcastLockProtocol> exchange) {
     super(seed);
     this.exchange = exchange;
   }
@@ -130,7 +131,7 @@ final class StoreChannelTestCluster extends ChannelTestCluster {
       if (lockspace.slot() != node.slot) {
         throw new AssertionError("n%d got slot %d".formatted(node.slot, lockspace.slot()));
       }
-      var locks = new LockspaceChannelLocks(lockspace);
+      var locks = new LockspaceMessagingLocks(lockspace);
       var channel = new BroadcastChannel(locks, node.process.loop(), TIMEOUT, node, exchange);
       locks.open(channel.ownAck(), channel::onAckRequested);
       others.add(channel);

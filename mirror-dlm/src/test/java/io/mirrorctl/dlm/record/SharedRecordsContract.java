@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Tests every statement in the contract of {@link SharedRecords}, on any store. */
+/** Tests every statement in the contract of {@link ClusterTextRecordStore}, on any store. */
 abstract class SharedRecordsContract {
   private static final OptionalInt NONE = OptionalInt.empty();
 
@@ -36,7 +36,7 @@ abstract class SharedRecordsContract {
   private final class Member implements Standing {
     private final Peer peer = peer();
     private final String entry;
-    private final SharedRecords records;
+    private final ClusterTextRecordStore records;
     private volatile String overturned = "";
 
     Member(String name) {
@@ -44,7 +44,7 @@ abstract class SharedRecordsContract {
       assertThat(answer(peer.store().commit(List.of(create(entry)))))
           .isInstanceOf(CommitResult.Committed.class);
       records =
-          new SharedRecords(
+          new ClusterTextRecordStore(
               new Lockspace.Node(peer.store(), peer.loop(), peer.env(), this), "things");
     }
 
@@ -61,7 +61,7 @@ abstract class SharedRecordsContract {
       return answer(records.put("one", text, expected));
     }
 
-    Optional<SharedRecord> read() {
+    Optional<ClusterTextRecord> read() {
       return answer(records.read("one"));
     }
 
@@ -105,8 +105,8 @@ abstract class SharedRecordsContract {
     return OptionalInt.of(version);
   }
 
-  private static SharedRecord record(String text, int version) {
-    return new SharedRecord(text, version);
+  private static ClusterTextRecord record(String text, int version) {
+    return new ClusterTextRecord(text, version);
   }
 
   @Test
@@ -185,7 +185,7 @@ abstract class SharedRecordsContract {
   @Test
   void aTextThatIsTooLongIsRefused() {
     Member a = new Member("a");
-    String longest = "é".repeat(SharedRecords.MAX_BYTES / 2);
+    String longest = "é".repeat(ClusterTextRecordStore.MAX_BYTES / 2);
     assertThat(a.put(longest, NONE)).isEqualTo(new RecordUpdateResult.Done(0));
 
     assertThatThrownBy(() -> a.records.put("one", longest + "x", at(0)))

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -173,14 +173,14 @@ class AutomaticReAddTest {
   @Test
   void aDiskWithMediumErrorsStaysOut() {
     failWith(SimFault.writes(DATA, IoFailure.MEDIUM));
-    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.DISK_ERROR);
+    assertThat(assertNeedsOperator().cause()).isEqualTo(DiskFailureCause.DISK_ERROR);
   }
 
   @Test
   void failCancelsTheReAddOfAFaultyDisk() {
     unplug();
     run(last, array -> array.array().members().fail(disk.name()));
-    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.OPERATOR);
+    assertThat(assertNeedsOperator().cause()).isEqualTo(DiskFailureCause.OPERATOR);
 
     run(last, array -> array.array().members().reAdd(disk.name()));
     awaitReturn();
@@ -196,7 +196,7 @@ class AutomaticReAddTest {
     byte[] before = superblock();
     await("the re-add begins", () -> !Arrays.equals(superblock(), before));
     run(last, array -> array.array().members().fail(disk.name()));
-    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.OPERATOR);
+    assertThat(assertNeedsOperator().cause()).isEqualTo(DiskFailureCause.OPERATOR);
   }
 
   @Test
@@ -266,7 +266,7 @@ class AutomaticReAddTest {
     }
     unplug();
     disk.heal();
-    assertThat(assertStaysOut(Duration.ofSeconds(70)).cause()).isEqualTo(FailureCause.FLAPPING);
+    assertThat(assertStaysOut(Duration.ofSeconds(70)).cause()).isEqualTo(DiskFailureCause.FLAPPING);
   }
 
   @Test
@@ -279,14 +279,14 @@ class AutomaticReAddTest {
         array ->
             assertThatThrownBy(() -> array.device().read(0, ByteBuffer.allocate(512)))
                 .isInstanceOf(IOException.class));
-    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.SOURCE_ERRORS);
+    assertThat(assertNeedsOperator().cause()).isEqualTo(DiskFailureCause.SOURCE_ERRORS);
   }
 
   @Test
   void aFullDiskReturnsOnlyAfterATrialWriteSucceeds() {
     failWith(SimFault.writes(DATA, IoFailure.NO_SPACE));
     ReAddStatus status = assertStaysOut(LONG_ENOUGH);
-    assertThat(status.cause()).isEqualTo(FailureCause.NO_SPACE);
+    assertThat(status.cause()).isEqualTo(DiskFailureCause.NO_SPACE);
     assertThat(status.state()).isEqualTo(ReAddStatus.State.WAITING);
     disk.heal();
     awaitReturn();

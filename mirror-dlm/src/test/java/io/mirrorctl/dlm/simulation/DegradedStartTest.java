@@ -13,7 +13,7 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.UUID;
@@ -74,7 +74,7 @@ class DegradedStartTest {
   }
 
   private void assertRefusedAloneAfterRestore() {
-    var backup = new StoreBackup(world.servers());
+    var backup = new SimulatedZooKeeperBackup(world.servers());
     first.crash();
     failDisk();
     blackout();
@@ -91,7 +91,7 @@ class DegradedStartTest {
 
   @Test
   void oneNodeWithALaterStateOverrulesTheMajority() {
-    var backup = new StoreBackup(world.servers());
+    var backup = new SimulatedZooKeeperBackup(world.servers());
     first.crash();
     second.crash();
     failDisk();
@@ -126,7 +126,7 @@ class DegradedStartTest {
                     new MembershipListener() {},
                     Arbiter.zooKeeperMajority(),
                     FenceAgent.none(),
-                    new PastIncarnations()))
+                    new PastIncarnationIoTracker()))
             .join(Duration.ofMinutes(1));
     await(joined::isDone);
     assertThat(joined.join()).isInstanceOf(JoinResult.Joined.class);

@@ -26,7 +26,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "in slot 2's window"),
           new DirectedCheck(
               "T4",
-              "dlm.lock.GrantQueueTest#theDeathOfAWriterTakesTheValuesValidityUntilTheNextWrite",
+              "dlm.lock.LockGrantRulesTest#theDeathOfAWriterTakesTheValuesValidityUntilTheNextWrite",
               "valid=false"),
           new DirectedCheck(
               "R10",

@@ -30,21 +30,21 @@ class PlantedArbitrationBugsTest {
         bug(
             "mutual accusations are not arbitrated",
             "again",
-            "dlm/member/RegroupRules",
+            "dlm/member/ClusterViewTransitionRules",
             "now.arbitrate() && now.accusations().contains(new Accusation(of, by))",
             "now.arbitrate() && by.equals(of)"),
         bug(
             "an accusation is not recorded",
             "report",
-            "dlm/member/RegroupRules",
+            "dlm/member/ClusterViewTransitionRules",
             "return now.accusedOf(kept(now, List.of(accusation), now.members()));",
             "return now;"),
         bug(
             "a node ignores that it has lost an arbitration",
             "has lost",
             "dlm/member/ClusterMember",
-            "RegroupRules.lostByAll(view) || RegroupRules.lostBy(view, membership.id())",
-            "RegroupRules.lostByAll(view)"));
+            "ClusterViewTransitionRules.lostByAll(view) || ClusterViewTransitionRules.lostBy(view, membership.id())",
+            "ClusterViewTransitionRules.lostByAll(view)"));
   }
 
   @ParameterizedTest

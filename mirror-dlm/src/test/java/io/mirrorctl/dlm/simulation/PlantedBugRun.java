@@ -10,7 +10,7 @@ import java.util.function.BiFunction;
 public final class PlantedBugRun implements BiFunction<String, Long, String> {
   @Override
   public String apply(String profile, Long seed) {
-    return SystemSimulation.run(SimulationProfile.find(profile).orElseThrow(), seed)
+    return WholeClusterSimulation.run(SimulationProfile.find(profile).orElseThrow(), seed)
         .finding()
         .map(PlantedBugRun::describe)
         .orElse(null);

@@ -106,7 +106,7 @@ final class PlantedBugs {
           bug(
               "T4",
               "a value block that a dead node wrote is not invalidated",
-              "dlm/lock/GrantQueue",
+              "dlm/lock/LockGrantRules",
               "queue.value = queue.value.invalid();",
               ""),
           bug(
@@ -124,7 +124,7 @@ final class PlantedBugs {
           bug(
               "T8",
               "of several dirty slots only the first is read",
-              "core/array/internal/assembly/Assembly",
+              "core/array/internal/assembly/AssembledArrayState",
               "loadSlot(candidate, slot, bitmap, false);",
               "loadSlot(candidate, slot, bitmap, false); break;"),
           bug(
@@ -148,7 +148,7 @@ final class PlantedBugs {
           bug(
               "R3",
               "the member set changes while I/O to the old set is in flight",
-              "core/array/internal/membership/IoGate",
+              "core/array/internal/membership/MemberIoQuiesceGate",
               "try { while (passes > 0) {",
               "try { while (passes > 99) {"),
           bug(
@@ -160,7 +160,7 @@ final class PlantedBugs {
           bug(
               "R5",
               "bits are cleared without a flush of the members",
-              "core/bitmap/BitmapSweep",
+              "core/bitmap/IdleBitmapBitCleaner",
               "storage.flushMembers();",
               ""),
           bug(
@@ -184,7 +184,7 @@ final class PlantedBugs {
           bug(
               "R11",
               "the last in-sync member is failed too",
-              "core/array/internal/membership/MemberChanges",
+              "core/array/internal/membership/MemberSetManager",
               "if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) { cluster.allFailed(); return false; }",
               ""),
           bug(
@@ -214,7 +214,7 @@ final class PlantedBugs {
           bug(
                   "R15",
                   "a joining node ignores the active resync windows",
-                  "dlm/cluster/ArrayJoin",
+                  "dlm/cluster/ClusteredArrayJoiner",
                   "if (!block.windows().isEmpty()) {",
                   "if (block.windows().size() > 99) {")
               // On a busy machine, a slow write must not be mistaken for a blocked one.
@@ -229,7 +229,7 @@ final class PlantedBugs {
           bug(
               "R19",
               "a repeated write goes only to members that did not have it",
-              "core/array/internal/io/MemberWrite",
+              "core/array/internal/io/MirroredWriteOperation",
               "done.clear();",
               ""),
           bug(
@@ -253,7 +253,7 @@ final class PlantedBugs {
           bug(
               "loss",
               "a write is acknowledged before the loss of a member is recorded",
-              "core/array/internal/io/MemberWrite",
+              "core/array/internal/io/MirroredWriteOperation",
               "while (outcome != Outcome.DONE) {",
               "while (outcome == Outcome.FAILED) {"),
           bug(
@@ -307,7 +307,7 @@ final class PlantedBugs {
           bug(
               "events",
               "superblocks change without an increase of the event count",
-              "core/array/internal/membership/MemberChanges",
+              "core/array/internal/membership/MemberSetManager",
               "proposed = vacant.filledIn(next).withEvents(events);",
               "proposed = vacant.filledIn(next).withEvents(events - 1);"),
           bug(
@@ -325,7 +325,7 @@ final class PlantedBugs {
           bug(
                   "grant",
                   "a lock is granted although an incompatible lock is held",
-                  "dlm/lock/GrantQueue",
+                  "dlm/lock/LockGrantRules",
                   ".allMatch(wanted::isCompatibleWith);",
                   ".limit(1).allMatch(wanted::isCompatibleWith);")
               .hanging(),
@@ -398,7 +398,7 @@ final class PlantedBugs {
           bug(
                   "unknown",
                   "a node that joins after a death writes where the dead node may have copied",
-                  "dlm/cluster/ArrayJoin",
+                  "dlm/cluster/ClusteredArrayJoiner",
                   "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
                   "")
               .with(

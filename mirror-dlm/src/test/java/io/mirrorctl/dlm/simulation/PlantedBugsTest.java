@@ -19,7 +19,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Plants bugs in shared arrays, and checks that {@link SystemSimulation} or a test detects each.
+ * Plants bugs in shared arrays, and checks that {@link WholeClusterSimulation} or a test detects
+ * each.
  */
 @ExtendWith(SuppressLogging.class)
 class PlantedBugsTest {

@@ -18,7 +18,7 @@ class PlantedDegradedStartBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "proof-skipped: an automatic start needs no proof",
-                "dlm/cluster/InSyncRegistry",
+                "dlm/cluster/InSyncDiskRecordStore",
                 "requireProof(disks);",
                 ""),
             "anArrayThatAnOperatorStoppedIsRefused",

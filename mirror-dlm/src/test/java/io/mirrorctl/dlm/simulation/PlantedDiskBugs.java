@@ -29,7 +29,7 @@ final class PlantedDiskBugs {
           bug(
               "logged",
               "a write is acknowledged while the only members that have it log it as bad",
-              "core/array/internal/io/MemberWrite",
+              "core/array/internal/io/MirroredWriteOperation",
               "if (!overwritten.isEmpty()) {",
               "if (false) {"),
           bug(

@@ -33,7 +33,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a cached lock is acquired after the lease has expired",
-                "dlm/lock/CachedGrant",
+                "dlm/lock/CachedExclusiveLockGrant",
                 "|| !lock.hasLease()",
                 ""),
             "faults",
@@ -49,7 +49,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a value block update is skipped when the lock is cached",
-                "dlm/lock/CachedGrant",
+                "dlm/lock/CachedExclusiveLockGrant",
                 "return asked.value().isEmpty() && ",
                 "return "),
             "faults",
@@ -74,7 +74,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a cached lock reuses the sequence numbers of other nodes' grants",
-                "dlm/lock/CachedGrant",
+                "dlm/lock/CachedExclusiveLockGrant",
                 "|| number >= lastNumber",
                 ""),
             "long",
@@ -82,7 +82,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "cached sequence numbers continue although another node has held the lock",
-                "dlm/lock/CachedGrant",
+                "dlm/lock/CachedExclusiveLockGrant",
                 "byThisNode && now - 1 == version && number",
                 "number"),
             "long",

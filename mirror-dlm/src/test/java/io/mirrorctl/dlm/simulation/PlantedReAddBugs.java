@@ -20,20 +20,20 @@ final class PlantedReAddBugs {
           bug(
               "readd-medium",
               "a disk with medium errors is re-added automatically",
-              "core/readd/FailureCause",
+              "core/readd/DiskFailureCause",
               "default -> DISK_ERROR;",
               "default -> UNREACHABLE;"),
           bug(
               "readd-forgotten",
               "a restart discards the recorded causes",
-              "core/array/internal/management/FailureRecordUpdater",
+              "core/array/internal/management/DiskFailureRecordUpdater",
               "(forced && entry.cause().isTransient())",
               "entry.cause().isTransient()"),
           bug(
               "readd-fail",
               "fail does not cancel the re-add of a faulty disk",
               "core/array/Members",
-              "!cancelReAdd(id, FailureCause.OPERATOR)",
+              "!cancelReAdd(id, DiskFailureCause.OPERATOR)",
               "false"),
           bug(
               "readd-race",
@@ -44,9 +44,9 @@ final class PlantedReAddBugs {
           bug(
               "readd-removed",
               "a disk that another node has removed is re-added",
-              "core/array/internal/metadata/MemberSetSwitcher",
-              "FailureCause.REMOVED",
-              "FailureCause.UNREACHABLE"),
+              "core/array/internal/metadata/MemberSetChangeApplier",
+              "DiskFailureCause.REMOVED",
+              "DiskFailureCause.UNREACHABLE"),
           bug(
               "readd-reused",
               "a recorded cause also counts for a later failure",
@@ -56,7 +56,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-mixed",
               "a disk is re-added beside a node of an earlier release",
-              "core/array/internal/membership/ReAddAgreement",
+              "core/array/internal/membership/DiskReAddConsensus",
               "return history.readyNodes().containsAll(otherNodes());",
               "return true;"),
           bug(
@@ -68,19 +68,19 @@ final class PlantedReAddBugs {
           bug(
               "readd-backoff",
               "repeated failures do not delay the re-add",
-              "core/readd/DiskHistory",
+              "core/readd/DiskFailureHistory",
               "failureTimes.size() - 1",
               "0"),
           bug(
               "readd-flapping",
               "a flapping disk is re-added indefinitely",
-              "core/readd/DiskHistory",
+              "core/readd/DiskFailureHistory",
               "next.isFlapping() ?",
               "false ?"),
           bug(
               "readd-source",
               "the old copy is overwritten from a disk with read errors",
-              "core/array/internal/management/FailureRecordUpdater",
+              "core/array/internal/management/DiskFailureRecordUpdater",
               "return set.inSync().size() == 1",
               "return false"),
           bug(

@@ -20,13 +20,13 @@ final class PlantedStaleBugs {
           bug(
               "stale-record",
               "the in-sync record is created but never updated",
-              "dlm/cluster/InSyncRegistry",
+              "dlm/cluster/InSyncDiskRecordStore",
               "if (known.filter(isUpToDate).isPresent()) {",
               "if (known.isPresent()) {"),
           bug(
               "stale-backup",
               "a record from a backup blocks a disk that was re-added later",
-              "dlm/cluster/InSyncRecord",
+              "dlm/cluster/InSyncDisksRecord",
               "return membersMissing && events <= members.events();",
               "return membersMissing;"));
 }

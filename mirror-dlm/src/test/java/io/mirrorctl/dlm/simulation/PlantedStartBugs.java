@@ -30,11 +30,11 @@ final class PlantedStartBugs {
           bug(
                   "repeat",
                   "an asynchronous write releases its range lock before it is retried",
-                  "core/array/internal/io/MemberWrite",
+                  "core/array/internal/io/MirroredWriteOperation",
                   "void failed(IOException cause);",
                   "void failed(IOException cause); default void repeated() {}")
               .with(
-                  "core/array/internal/io/MemberWrite",
+                  "core/array/internal/io/MirroredWriteOperation",
                   "} else { env.ioWhenPossible(() -> {",
                   "} else { then.repeated(); env.ioWhenPossible(() -> {")
               .with(
@@ -83,15 +83,15 @@ final class PlantedStartBugs {
           bug(
                   "batch",
                   "the member set can change while a batched write is pending",
-                  "core/array/internal/io/MemberWrite",
+                  "core/array/internal/io/MirroredWriteOperation",
                   "} finally { if (!started) { exit(); } } return started;",
                   "} finally { exit(); } return started;")
               .with(
-                  "core/array/internal/io/MemberWrite",
+                  "core/array/internal/io/MirroredWriteOperation",
                   "if (failures.isEmpty() && isPlain()) { exit(); then.done();",
                   "if (failures.isEmpty()) { then.done();")
               .with(
-                  "core/array/internal/io/MemberWrite",
+                  "core/array/internal/io/MirroredWriteOperation",
                   "settle(evaluateAttempt(targets, failures));",
                   "enter(); settle(evaluateAttempt(targets, failures));"),
           bug(

@@ -103,7 +103,7 @@ class PlantedStopBugsTest {
             "a returning disk gets no traces in vacant slots",
             "core/array/internal/metadata/BitmapSlotStorage",
             "vacant, traces[number]",
-            "vacant, WriteTraceCounter.NONE")
+            "vacant, RollbackDetectionCounter.NONE")
         .assertFoundBy(
             "core.array.internal.management.ReAddContentsTest#aVacantSlotDoesNotMakeADiskLookLikeASnapshot",
             "copied chunks");
@@ -113,7 +113,7 @@ class PlantedStopBugsTest {
   void aTraceThatAFailedDiskMissedIsFound() throws Exception {
     PlantedBug.of(
             "a sweep requires a trace that a failed disk has missed",
-            "core/bitmap/BitmapSweep",
+            "core/bitmap/IdleBitmapBitCleaner",
             "slot.advance();",
             "slot.advance(); slot.clearsBehindTrace();")
         .assertFoundBy(

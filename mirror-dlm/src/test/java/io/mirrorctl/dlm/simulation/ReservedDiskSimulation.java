@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.ReservationFencedDisk;
 import io.mirrorctl.core.block.ReservationKey;
 import io.mirrorctl.core.block.SharedLun;

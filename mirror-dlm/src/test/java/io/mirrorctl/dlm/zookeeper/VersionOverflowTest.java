@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -66,7 +66,7 @@ class VersionOverflowTest {
         .isInstanceOf(CommitResult.Committed.class);
     assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("loser"), before)))
         .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
-    assertThat(EntryVersions.next(before)).isEqualTo(after);
+    assertThat(EntryVersionArithmetic.next(before)).isEqualTo(after);
     assertThat(commit(new StoreOp.Check("/a", after))).isInstanceOf(CommitResult.Committed.class);
     assertThat(store.read("/a").join()).contains(new StoreEntry(Bytes.utf8("winner"), after, 0));
   }

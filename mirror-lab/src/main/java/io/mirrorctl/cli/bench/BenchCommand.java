@@ -4,8 +4,8 @@ import com.google.common.io.MoreFiles;
 import com.google.common.io.RecursiveDeleteOption;
 import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
@@ -63,9 +63,10 @@ public final class BenchCommand extends Subcommand {
     Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
     try (var _ = new ShutdownHook("mirror-bench-cleaner", () -> removeLeftover(files))) {
       long bytes = size.bytes() / MIN_SIZE.bytes() * MIN_SIZE.bytes();
-      List<Bench.Result> results = new Bench(Env.system()).run(files, bytes, turn);
+      List<MirrorBenchmark.Result> results =
+          new MirrorBenchmark(Env.system()).run(files, bytes, turn);
       console.print(
-          Report.builder()
+          CommandOutputReport.builder()
               .table("loads", results.stream().map(BenchCommand::row).toList())
               .build());
       return ExitCode.DONE;
@@ -84,15 +85,15 @@ public final class BenchCommand extends Subcommand {
     }
   }
 
-  private static Report row(Bench.Result result) {
-    Bench.Load load = result.load();
+  private static CommandOutputReport row(MirrorBenchmark.Result result) {
+    MirrorBenchmark.Load load = result.load();
     String kind =
         switch (load.kind()) {
           case READ -> "read";
           case WRITE -> "write";
           case WRITE_AND_FLUSH -> "write and flush";
         };
-    return Report.builder()
+    return CommandOutputReport.builder()
         .field("request", "Requests", kind)
         .field("bytes", "Size", load.bytes(), ByteSize.text(load.bytes()))
         .field("atOnce", "Depth", load.atOnce())

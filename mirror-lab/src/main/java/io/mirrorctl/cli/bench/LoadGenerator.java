@@ -27,7 +27,7 @@ import java.util.random.RandomGenerator;
 final class LoadGenerator {
   private final BlockDevice device;
   private final long bytes;
-  private final Bench.Load load;
+  private final MirrorBenchmark.Load load;
   private final RandomGenerator random;
   private final Env env;
   private final Thread caller = Thread.currentThread();
@@ -54,7 +54,8 @@ final class LoadGenerator {
    *
    * @param bytes the number of bytes of the device that are used
    */
-  LoadGenerator(BlockDevice device, long bytes, Bench.Load load, RandomGenerator random, Env env) {
+  LoadGenerator(
+      BlockDevice device, long bytes, MirrorBenchmark.Load load, RandomGenerator random, Env env) {
     this.device = device;
     this.bytes = bytes;
     this.load = load;
@@ -69,7 +70,7 @@ final class LoadGenerator {
    */
   long run(long untilMillis) throws IOException {
     for (int i = 0; i < load.atOnce(); i++) {
-      free.add(Bench.buffer(load.bytes(), random));
+      free.add(MirrorBenchmark.buffer(load.bytes(), random));
     }
     long begun = 0;
     do {
@@ -130,12 +131,12 @@ final class LoadGenerator {
   private void execute(long at, ByteBuffer data) {
     try {
       data.clear().limit(load.bytes());
-      if (load.kind() == Bench.Load.Kind.READ) {
+      if (load.kind() == MirrorBenchmark.Load.Kind.READ) {
         device.read(at, data);
       } else {
         device.write(at, data);
       }
-      if (load.kind() == Bench.Load.Kind.WRITE_AND_FLUSH) {
+      if (load.kind() == MirrorBenchmark.Load.Kind.WRITE_AND_FLUSH) {
         device.flush();
       }
     } catch (IOException e) {

@@ -4,7 +4,7 @@ import static io.mirrorctl.cli.demo.DemoSteps.ARRAY;
 import static io.mirrorctl.cli.demo.DemoSteps.require;
 
 import io.mirrorctl.cli.demo.DemoSteps.DemoNode;
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.soak.MemberFilePair;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
@@ -20,9 +20,9 @@ import java.util.stream.LongStream;
  * The checksum demo. The demo corrupts bytes of one disk, and shows that the client reads the
  * correct data and that the disk is repaired.
  */
-record ChecksumScenario(DemoInput input, DemoSteps scenes) {
+record ChecksumScenario(DemoInputFile input, DemoSteps scenes) {
 
-  Report run() throws IOException, InterruptedException {
+  CommandOutputReport run() throws IOException, InterruptedException {
     long chunks = Math.ceilDiv(input.bytes(), MemberFilePair.CHUNK_BYTES);
     DemoNode node = start(chunks * MemberFilePair.CHUNK_BYTES);
     String sha256 = input.sha256(input.bytes());
@@ -34,7 +34,7 @@ record ChecksumScenario(DemoInput input, DemoSteps scenes) {
     }
     long byCheck = mend(node, chunks, byReads);
     scenes.end();
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("bytes", input.bytes())
         .data("sha256", sha256)
         .data("changedBlocks", chunks)

@@ -3,8 +3,8 @@ package io.mirrorctl.cli.demo;
 import com.google.common.io.MoreFiles;
 import com.google.common.io.RecursiveDeleteOption;
 import io.mirrorctl.cli.command.base.ShutdownHook;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.cli.soak.LocalTestServers;
 import io.mirrorctl.cli.soak.MemberFilePair;
 import io.mirrorctl.core.env.Env;
@@ -29,7 +29,7 @@ import java.util.concurrent.CountDownLatch;
  * @param keep the directory in which the disks and the nodes' logs are kept; if empty, they are
  *     temporary
  */
-record Demo(DemoInput input, Optional<Path> keep, Console console) {
+record Demo(DemoInputFile input, Optional<Path> keep, Console console) {
   private static final long MIB = 1 << 20;
 
   /** JVM options that make the nodes start quickly. */
@@ -40,7 +40,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
   @FunctionalInterface
   interface Scenario {
     /** Runs the scenario, and returns a machine-readable report of its results. */
-    Report play(DemoSteps scenes) throws IOException, InterruptedException;
+    CommandOutputReport play(DemoSteps scenes) throws IOException, InterruptedException;
   }
 
   /**
@@ -49,7 +49,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
    *
    * @param nodes the number of nodes that use the mirror
    */
-  Report run(int nodes, Scenario story) throws IOException, InterruptedException {
+  CommandOutputReport run(int nodes, Scenario story) throws IOException, InterruptedException {
     Path scratch = Files.createTempDirectory("mirrorctl-demo-");
     Path place = keep.orElse(scratch);
     var servers = new LocalTestServers(scratch, JAVA_OPTIONS);

@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.demo;
 
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -76,8 +76,8 @@ public final class DemoCommand extends Subcommand {
     }
     logErrorsOnly(); // Warnings about the killed node are expected here.
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
-    Report report;
-    try (DemoInput text = DemoInput.open(file.toAbsolutePath().normalize(), size.bytes())) {
+    CommandOutputReport report;
+    try (DemoInputFile text = DemoInputFile.open(file.toAbsolutePath().normalize(), size.bytes())) {
       var demo = new Demo(text, keep.map(path -> path.toAbsolutePath().normalize()), console);
       report =
           checksums

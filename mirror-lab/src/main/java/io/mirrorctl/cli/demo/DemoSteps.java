@@ -20,7 +20,7 @@ import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.process.ServerProcess;
+import io.mirrorctl.node.daemon.process.ChildServerProcess;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.nio.file.Path;
@@ -61,7 +61,7 @@ final class DemoSteps {
    *
    * @param nbd the socket at which the node exports the mirror
    */
-  record DemoNode(String name, ServerProcess process, NodeClient client, Path nbd) {}
+  record DemoNode(String name, ChildServerProcess process, NodeClient client, Path nbd) {}
 
   /**
    * Creates the steps.
@@ -134,7 +134,7 @@ final class DemoSteps {
   }
 
   private void start(String name, Iterable<String> options) throws IOException {
-    ServerProcess process = servers.startNode(name, options, log(logs, name));
+    ChildServerProcess process = servers.startNode(name, options, log(logs, name));
     nodes.add(
         new DemoNode(name, process, new NodeClient(servers.control(name)), servers.nbd(name)));
   }

@@ -3,12 +3,12 @@ package io.mirrorctl.cli.demo;
 import static io.mirrorctl.cli.demo.DemoSteps.require;
 import static io.mirrorctl.cli.demo.DemoSteps.seconds;
 
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -26,7 +26,7 @@ final class IscsiFailoverScenario {
   private static final String TARGET = "iqn.2026-01.com.example:demo";
   private static final String INITIATOR = "iqn.2026-01.com.example:demo-writer";
 
-  private final DemoInput input;
+  private final DemoInputFile input;
   private final DemoSteps scenes;
   private final Env env;
   private final List<InetSocketAddress> portals = new ArrayList<>();
@@ -34,13 +34,13 @@ final class IscsiFailoverScenario {
   private final AtomicLong acknowledged = new AtomicLong();
   private final AtomicLong unanswered = new AtomicLong();
 
-  IscsiFailoverScenario(DemoInput input, DemoSteps scenes) {
+  IscsiFailoverScenario(DemoInputFile input, DemoSteps scenes) {
     this.input = input;
     this.scenes = scenes;
     this.env = scenes.env();
   }
 
-  Report run() throws IOException, InterruptedException {
+  CommandOutputReport run() throws IOException, InterruptedException {
     scenes.createDisks(input.bytes());
     scenes.startNodes(_ -> List.of("--iscsi", portal()), true);
     offer();
@@ -56,7 +56,7 @@ final class IscsiFailoverScenario {
     long takeover = scenes.awaitTakeover();
     scenes.awaitEqualDisks();
     scenes.end();
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("bytes", input.bytes())
         .data("sha256", sha256)
         .data("acknowledgedBytes", acknowledged.get())
@@ -88,16 +88,16 @@ final class IscsiFailoverScenario {
   }
 
   private void offer() throws IOException, InterruptedException {
-    change(new TargetChange.Create(TARGET, Optional.of(TargetMode.BALANCED)));
+    change(new TargetChangeRequest.Create(TARGET, Optional.of(IscsiTargetMultipathMode.BALANCED)));
     change(
-        TargetChange.Map.builder(TARGET, DemoSteps.ARRAY)
+        TargetChangeRequest.Map.builder(TARGET, DemoSteps.ARRAY)
             .lun(0)
             .blockSize(DemoInitiator.BLOCK)
             .build());
-    change(new TargetChange.Allow(TARGET, INITIATOR));
+    change(new TargetChangeRequest.Allow(TARGET, INITIATOR));
   }
 
-  private void change(TargetChange change) throws IOException, InterruptedException {
+  private void change(TargetChangeRequest change) throws IOException, InterruptedException {
     scenes.first().client().ask(new NodeRequest.ChangeTarget(change));
   }
 

@@ -4,7 +4,7 @@ import static io.mirrorctl.cli.demo.DemoSteps.require;
 import static io.mirrorctl.cli.demo.DemoSteps.seconds;
 
 import io.mirrorctl.cli.demo.DemoSteps.DemoNode;
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.soak.MemberFilePair;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -29,21 +29,21 @@ final class NodeFailureScenario {
    */
   private static final long MIN_SPEED = 16L << 20;
 
-  private final DemoInput input;
+  private final DemoInputFile input;
   private final DemoData inverted;
   private final DemoSteps scenes;
   private final Env env;
   private long acknowledged;
   private long unanswered;
 
-  NodeFailureScenario(DemoInput input, DemoSteps scenes) {
+  NodeFailureScenario(DemoInputFile input, DemoSteps scenes) {
     this.input = input;
     this.inverted = input.inverted();
     this.scenes = scenes;
     this.env = scenes.env();
   }
 
-  Report run() throws IOException, InterruptedException {
+  CommandOutputReport run() throws IOException, InterruptedException {
     scenes.createDisks(input.bytes());
     scenes.startNodes(_ -> List.of(), false);
     DemoNode first = scenes.first();
@@ -70,7 +70,7 @@ final class NodeFailureScenario {
     scenes.step("n2 returns the same data as before the resync: the SHA-256 matches.");
     finish(second, copy);
     scenes.end();
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("bytes", input.bytes())
         .data("sha256", sha256)
         .data("acknowledgedBytes", acknowledged)

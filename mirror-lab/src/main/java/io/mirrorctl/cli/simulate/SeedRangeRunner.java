@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.simulate;
 
 import io.mirrorctl.dlm.simulation.SimulationProfile;
-import io.mirrorctl.dlm.simulation.SystemSimulation;
-import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
+import io.mirrorctl.dlm.simulation.WholeClusterSimulation;
+import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.ExecutorService;
@@ -46,7 +46,7 @@ final class SeedRangeRunner {
   private void work() {
     for (Optional<Long> taken = take(); taken.isPresent(); taken = take()) {
       long seed = taken.get();
-      add(SystemSimulation.run(profile.orElseGet(() -> SimulationProfile.of(seed)), seed));
+      add(WholeClusterSimulation.run(profile.orElseGet(() -> SimulationProfile.of(seed)), seed));
     }
   }
 

@@ -2,13 +2,13 @@ package io.mirrorctl.cli.simulate;
 
 import com.google.common.base.Joiner;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Progress;
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.ConsoleProgressBar;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.SimulationProfile;
-import io.mirrorctl.dlm.simulation.SystemSimulation;
-import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
+import io.mirrorctl.dlm.simulation.WholeClusterSimulation;
+import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
@@ -63,7 +63,7 @@ public final class SimulateCommand extends Subcommand {
     if (count < 1) {
       throw usage("--seeds %d: at least one run is required", count);
     }
-    if (!Thread.class.getModule().isOpen("java.lang", SystemSimulation.class.getModule())) {
+    if (!Thread.class.getModule().isOpen("java.lang", WholeClusterSimulation.class.getModule())) {
       throw new CommandException(
           ExitCode.FAILED,
           "the simulation needs access to Java's thread scheduling; start it with"
@@ -75,7 +75,7 @@ public final class SimulateCommand extends Subcommand {
         throw usage("--trace shows a single run; omit --seeds or set it to 1");
       }
       RunResult life =
-          SystemSimulation.run(
+          WholeClusterSimulation.run(
               chosen.orElseGet(() -> SimulationProfile.of(first)),
               first,
               line -> console.out().println(TerminalTextEscaper.of(line)));
@@ -99,14 +99,14 @@ public final class SimulateCommand extends Subcommand {
     Env env = Env.system();
     long begin = env.ticker().read();
     var lives = new SeedRangeRunner(chosen, first, count);
-    try (Progress progress = console.progress(env)) {
+    try (ConsoleProgressBar progress = console.progress(env)) {
       while (!lives.awaitEnd(Duration.ofMillis(200))) {
         progress.at("simulating", 100.0 * lives.done() / count, progressText(lives, begin, env));
       }
     }
     double seconds = seconds(begin, env);
     console.print(
-        Report.builder()
+        CommandOutputReport.builder()
             .field("seeds", "runs", lives.done())
             .field("steps", "steps", lives.steps())
             .field("faults", "faults", lives.faults())
@@ -141,7 +141,7 @@ public final class SimulateCommand extends Subcommand {
     long found = finding.get().seed();
     Deque<String> last = new ArrayDeque<>();
     RunResult again =
-        SystemSimulation.run(
+        WholeClusterSimulation.run(
             finding.get().profile(),
             found,
             line -> {

@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.node.daemon.process.ServerProcess;
+import io.mirrorctl.node.daemon.process.ChildServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -24,7 +24,7 @@ public final class LocalTestServers implements AutoCloseable {
 
   private final Path directory;
   private final List<String> javaOptions;
-  private final List<ServerProcess> processes = new ArrayList<>();
+  private final List<ChildServerProcess> processes = new ArrayList<>();
 
   /** The ZooKeeper server, or null while it is stopped. */
   private @Nullable EmbeddedZooKeeper zookeeper;
@@ -91,7 +91,7 @@ public final class LocalTestServers implements AutoCloseable {
   }
 
   /** Starts a node, which may not be serving yet when this method returns. */
-  public ServerProcess startNode(String name, Iterable<String> options, Path log)
+  public ChildServerProcess startNode(String name, Iterable<String> options, Path log)
       throws IOException {
     return start(
         ImmutableList.<String>builder()
@@ -104,14 +104,14 @@ public final class LocalTestServers implements AutoCloseable {
   }
 
   /** Starts any server command. */
-  synchronized ServerProcess start(List<String> command, Path log) throws IOException {
+  synchronized ChildServerProcess start(List<String> command, Path log) throws IOException {
     checkOpen();
-    processes.add(new ServerProcess(javaOptions, command, log, directory.resolve("state")));
+    processes.add(new ChildServerProcess(javaOptions, command, log, directory.resolve("state")));
     return processes.getLast();
   }
 
   /** Restarts a process that has exited. */
-  synchronized void restart(ServerProcess process) throws IOException {
+  synchronized void restart(ChildServerProcess process) throws IOException {
     checkOpen();
     process.restart();
   }
@@ -130,7 +130,7 @@ public final class LocalTestServers implements AutoCloseable {
   @Override
   public synchronized void close() {
     closed = true;
-    processes.reversed().forEach(ServerProcess::kill);
+    processes.reversed().forEach(ChildServerProcess::kill);
     stopZooKeeper();
   }
 }

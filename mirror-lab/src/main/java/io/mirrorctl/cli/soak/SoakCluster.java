@@ -2,7 +2,7 @@ package io.mirrorctl.cli.soak;
 
 import com.google.common.collect.Iterables;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.process.ServerProcess;
+import io.mirrorctl.node.daemon.process.ChildServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -25,8 +25,8 @@ final class SoakCluster extends SoakNodeConnections {
 
   private final Path directory;
   private final MemberFilePair disks;
-  private final List<ServerProcess> diskServers = new ArrayList<>();
-  private final List<ServerProcess> nodes = new ArrayList<>();
+  private final List<ChildServerProcess> diskServers = new ArrayList<>();
+  private final List<ChildServerProcess> nodes = new ArrayList<>();
   private final LocalTestServers servers;
 
   /**
@@ -91,11 +91,11 @@ final class SoakCluster extends SoakNodeConnections {
     return servers.nbd(name(node));
   }
 
-  ServerProcess node(int node) {
+  ChildServerProcess node(int node) {
     return nodes.get(node);
   }
 
-  ServerProcess diskServer(int disk) {
+  ChildServerProcess diskServer(int disk) {
     return diskServers.get(disk);
   }
 
@@ -104,7 +104,7 @@ final class SoakCluster extends SoakNodeConnections {
    *
    * @throws GuaranteeViolation if the process does not start serving
    */
-  void restart(ServerProcess process) throws IOException, InterruptedException {
+  void restart(ChildServerProcess process) throws IOException, InterruptedException {
     servers.restart(process);
     try {
       process.awaitReady(env());
@@ -125,7 +125,7 @@ final class SoakCluster extends SoakNodeConnections {
 
   /** Makes all processes write a thread dump to their logs. */
   void dumpThreads() throws IOException, InterruptedException {
-    for (ServerProcess process : Iterables.concat(nodes, diskServers)) {
+    for (ChildServerProcess process : Iterables.concat(nodes, diskServers)) {
       process.dumpThreads();
     }
     env().sleep(Duration.ofSeconds(1));
@@ -133,8 +133,8 @@ final class SoakCluster extends SoakNodeConnections {
 
   /** Shuts down all processes gracefully, so that they hand over their work. */
   void endCleanly() throws InterruptedException {
-    for (List<ServerProcess> some : List.of(nodes, diskServers)) {
-      for (ServerProcess process : some) {
+    for (List<ChildServerProcess> some : List.of(nodes, diskServers)) {
+      for (ChildServerProcess process : some) {
         int status = process.terminate(TIMEOUT).orElse(-1);
         if (status != 0) {
           throw new GuaranteeViolation(

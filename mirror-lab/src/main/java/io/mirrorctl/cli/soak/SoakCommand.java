@@ -3,8 +3,8 @@ package io.mirrorctl.cli.soak;
 import com.google.common.io.MoreFiles;
 import com.google.common.io.RecursiveDeleteOption;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
@@ -53,9 +53,9 @@ public final class SoakCommand extends Subcommand {
     long chosen = seed.orElseGet(() -> (long) env.random().nextInt(1_000_000_000));
     Path directory = Files.createTempDirectory("soak-");
     console.note("seed %d, files in %s", chosen, directory);
-    var soak = new Soak(line -> printFault(console, env.millis() - start, line), env);
-    Soak.Outcome outcome =
-        soak.run(new Soak.Parameters(Duration.ofMinutes(minutes), chosen, directory));
+    var soak = new ClusterSoakRunner(line -> printFault(console, env.millis() - start, line), env);
+    ClusterSoakRunner.Outcome outcome =
+        soak.run(new ClusterSoakRunner.Parameters(Duration.ofMinutes(minutes), chosen, directory));
     console.print(report(outcome, chosen, directory));
     if (outcome.violation().isPresent()) {
       return ExitCode.FAILED;
@@ -71,7 +71,8 @@ public final class SoakCommand extends Subcommand {
     }
   }
 
-  private static Report report(Soak.Outcome outcome, long seed, Path directory) {
+  private static CommandOutputReport report(
+      ClusterSoakRunner.Outcome outcome, long seed, Path directory) {
     String faults =
         outcome.faults().entrySet().stream()
             .map(fault -> fault.getValue() + " " + fault.getKey())
@@ -83,7 +84,7 @@ public final class SoakCommand extends Subcommand {
             .map(violation ->
                 "FAILED: %s; the disks and logs are in %s".formatted(violation, directory))
             .orElse("passed: no data was lost, nothing hung, and the disks are identical");
-    return Report.builder()
+    return CommandOutputReport.builder()
         .field("held", "Verdict", outcome.violation().isEmpty(), verdict)
         .data("violation", outcome.violation())
         .field("seed", "Seed", seed)

@@ -29,7 +29,7 @@ final class ArbiterCommand implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());
 
   private final String node;
-  private final ShellCommandCheck question;
+  private final ShellCommandPredicate question;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -43,7 +43,7 @@ final class ArbiterCommand implements Arbiter {
   ArbiterCommand(String node, String command, IntFunction<String> names, Executor io) {
     this.node = node;
     this.question =
-        new ShellCommandCheck("arbiter", command, ShellCommandCheck.DEFAULT_TIMEOUT, io);
+        new ShellCommandPredicate("arbiter", command, ShellCommandPredicate.DEFAULT_TIMEOUT, io);
     this.names = names;
     this.io = io;
   }

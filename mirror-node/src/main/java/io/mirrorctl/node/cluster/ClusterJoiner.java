@@ -93,14 +93,17 @@ record ClusterJoiner(
 
   /** Joins the cluster as a new incarnation. */
   ClusterNode join(
-      int number, IncarnationListener life, IntFunction<String> names, BooleanSupplier unwanted)
+      int number,
+      MembershipEventForwarder life,
+      IntFunction<String> names,
+      BooleanSupplier unwanted)
       throws IOException {
     FenceAgent fence =
         config
             .fence()
             .<FenceAgent>map(command ->
                 new FenceCommand(
-                    config.node(), command, ShellCommandCheck.DEFAULT_TIMEOUT, names, env.io()))
+                    config.node(), command, ShellCommandPredicate.DEFAULT_TIMEOUT, names, env.io()))
             .orElseGet(FenceAgent::none);
     Arbiter arbiter =
         arbiter(names).<Arbiter>map(command -> command).orElseGet(Arbiter::zooKeeperMajority);

@@ -2,13 +2,13 @@ package io.mirrorctl.node.cluster;
 
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.PostLeaseWriteRegistry;
 import io.mirrorctl.dlm.lock.LockTable;
-import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
@@ -60,8 +60,8 @@ public final class ClusterMembership implements Closeable {
 
   /** The membership state of the node. */
   private sealed interface MembershipState {
-    record In(ClusterNode node, IncarnationListener life) implements MembershipState {
-      In(IncarnationStarter.Joined joined) {
+    record In(ClusterNode node, MembershipEventForwarder life) implements MembershipState {
+      In(NodeIncarnationStarter.Joined joined) {
         this(joined.node(), joined.life());
       }
     }
@@ -82,7 +82,7 @@ public final class ClusterMembership implements Closeable {
   private final ZooKeeperOptions servers;
   private final CompletableFuture<Void> closing = new CompletableFuture<>();
   private final ReentrantLock lock = new ReentrantLock();
-  private final IncarnationStarter incarnations;
+  private final NodeIncarnationStarter incarnations;
   private volatile MembershipState state;
   private volatile @Nullable LeaveWatchdog limit;
   private CompletableFuture<Void> keeper = CompletableFuture.completedFuture(null);
@@ -105,9 +105,9 @@ public final class ClusterMembership implements Closeable {
             .orElseGet(() ->
                 ZooKeeperOptions.of(
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
-    this.incarnations = new IncarnationStarter(config, self, servers, env, events, sequence);
+    this.incarnations = new NodeIncarnationStarter(config, self, servers, env, events, sequence);
     embedded.ifPresent(zookeeper -> {
-      Background.onSuccess(zookeeper.ended(), _ -> zookeeperEnded());
+      BackgroundTasks.onSuccess(zookeeper.ended(), _ -> zookeeperEnded());
     });
   }
 
@@ -125,7 +125,10 @@ public final class ClusterMembership implements Closeable {
   /** Creates the state that outlives the incarnations of a node in this process. */
   public static ClusterNode.Self newSelf(ClusterConfig config) {
     return new ClusterNode.Self(
-        config.cluster(), config.node(), new PostLeaseWriteRegistry(), new PastIncarnations());
+        config.cluster(),
+        config.node(),
+        new PostLeaseWriteRegistry(),
+        new PastIncarnationIoTracker());
   }
 
   /**
@@ -176,7 +179,7 @@ public final class ClusterMembership implements Closeable {
    * called before {@link #startAutoRejoin}.
    */
   public Optional<String> startupFailure() {
-    return state instanceof MembershipState.In(var _, IncarnationListener life)
+    return state instanceof MembershipState.In(var _, MembershipEventForwarder life)
             && life.halted().isDone()
         ? Optional.of(
             "node %s lost its membership of cluster %s during startup: %s"
@@ -189,7 +192,7 @@ public final class ClusterMembership implements Closeable {
    * continued without this node. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
-    return state instanceof MembershipState.In(var _, IncarnationListener life)
+    return state instanceof MembershipState.In(var _, MembershipEventForwarder life)
             && life.wasExpelled()
         ? Optional.of(life.halted().join())
         : Optional.empty();
@@ -226,7 +229,8 @@ public final class ClusterMembership implements Closeable {
 
   private void rejoinLoop(List<Tenant> tenants) {
     boolean on = true;
-    while (on && state instanceof MembershipState.In(ClusterNode node, IncarnationListener life)) {
+    while (on
+        && state instanceof MembershipState.In(ClusterNode node, MembershipEventForwarder life)) {
       CompletableFuture.anyOf(life.halted(), closing).join();
       if (!life.halted().isDone()) {
         return;
@@ -248,7 +252,7 @@ public final class ClusterMembership implements Closeable {
 
   /** Rejoins the cluster. Returns false if this membership is closed first. */
   private boolean rejoin(List<Tenant> tenants, boolean lost) {
-    Optional<IncarnationStarter.Joined> next = incarnations.next(lost, closing);
+    Optional<NodeIncarnationStarter.Joined> next = incarnations.next(lost, closing);
     if (next.isEmpty() || !admit(next.get())) {
       return false;
     }
@@ -263,7 +267,7 @@ public final class ClusterMembership implements Closeable {
    * Adopts a new incarnation. If this membership is already being closed, closes the new
    * incarnation instead and returns false.
    */
-  private boolean admit(IncarnationStarter.Joined next) {
+  private boolean admit(NodeIncarnationStarter.Joined next) {
     lock.lock();
     try {
       if (closing.isDone()) {
@@ -338,7 +342,7 @@ public final class ClusterMembership implements Closeable {
    */
   private MembershipState now() {
     MembershipState now = state;
-    return now instanceof MembershipState.In(var _, IncarnationListener life)
+    return now instanceof MembershipState.In(var _, MembershipEventForwarder life)
             && life.halted().isDone()
         ? new MembershipState.Out(life.halted().join(), env.millis())
         : now;
@@ -394,7 +398,7 @@ public final class ClusterMembership implements Closeable {
    */
   public ClusterSnapshot snapshot() throws IOException {
     return switch (now()) {
-      case MembershipState.In(ClusterNode node, IncarnationListener life) ->
+      case MembershipState.In(ClusterNode node, MembershipEventForwarder life) ->
           ClusterSnapshot.in(
               cluster(),
               zookeeper(),
@@ -430,9 +434,9 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws CommandException if the node is not in the cluster now; the message says why
    */
-  public ClusterOperations operations() throws CommandException {
+  public ClusterAdminOperations operations() throws CommandException {
     ClusterNode self = node();
-    return new ClusterOperations(
+    return new ClusterAdminOperations(
         config.cluster(),
         self,
         incarnations.names(),
@@ -494,7 +498,7 @@ public final class ClusterMembership implements Closeable {
     LeaveWatchdog running = limit;
     try {
       switch (markLeft()) {
-        case MembershipState.In(ClusterNode node, IncarnationListener life)
+        case MembershipState.In(ClusterNode node, MembershipEventForwarder life)
             when life.halted().isDone() ->
             close(node);
         case MembershipState.In(ClusterNode node, var _) -> departure.from(node);

@@ -23,7 +23,7 @@ final class FenceCommand implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(FenceCommand.class.getName());
 
   private final String node;
-  private final ShellCommandCheck question;
+  private final ShellCommandPredicate question;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -37,7 +37,7 @@ final class FenceCommand implements FenceAgent {
   FenceCommand(
       String node, String command, Duration limit, IntFunction<String> names, Executor io) {
     this.node = node;
-    this.question = new ShellCommandCheck("fence command", command, limit, io);
+    this.question = new ShellCommandPredicate("fence command", command, limit, io);
     this.names = names;
     this.io = io;
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.cluster;
 
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import java.lang.System.Logger.Level;
@@ -43,7 +43,7 @@ final class LeaveWatchdog implements AutoCloseable {
   }
 
   private void poll() {
-    Background.onSuccess(
+    BackgroundTasks.onSuccess(
         node.membership().diagnostics(), diagnostics -> recordResponse(diagnostics.suspended()));
     end();
   }

@@ -118,7 +118,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     if (free.isPresent()) {
       return free.get();
     }
-    NodeNumberReuse reuse = reuse(known, seen, roll);
+    NodeNumberReusePolicy reuse = reuse(known, seen, roll);
     return reuse
         .longestOffline()
         .orElseThrow(() ->
@@ -129,11 +129,11 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
                         NodeNumberMap.HIGHEST,
                         name,
                         reuse.obstacles(),
-                        NodeNumberReuse.RESTART.toSeconds())));
+                        NodeNumberReusePolicy.RESTART.toSeconds())));
   }
 
-  private NodeNumberReuse reuse(NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll)
-      throws IOException {
+  private NodeNumberReusePolicy reuse(
+      NodeNumberMap known, NodeLastSeenTimes seen, ClusterRoster roll) throws IOException {
     if (!roll.unaware().isEmpty()) {
       throw refused(
           ("all %d node numbers are assigned, and none can be reassigned while nodes of"
@@ -142,7 +142,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
                   NodeNumberMap.HIGHEST,
                   String.join(", ", roll.unaware().stream().sorted().map(known::nameOf).toList())));
     }
-    return new NodeNumberReuse(
+    return new NodeNumberReusePolicy(
         known,
         roll,
         Await.answer(SlotOccupancyReader.read(store), "the slots of the nodes"),

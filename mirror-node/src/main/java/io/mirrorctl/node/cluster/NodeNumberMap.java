@@ -12,7 +12,7 @@ import java.util.TreeMap;
  * The mapping between node names, which operators use, and node numbers, which the stored records
  * use. The mapping is kept in a single entry, so that two nodes cannot get the same number and one
  * name cannot get two numbers; see docs/reference/formats.md. A number stays with its name until
- * all numbers are assigned. After that, {@link NodeNumberReuse} decides which numbers may be
+ * all numbers are assigned. After that, {@link NodeNumberReusePolicy} decides which numbers may be
  * reassigned.
  *
  * @param names the names by number

@@ -1,10 +1,10 @@
 /**
  * A node's membership in a cluster: how the node joins, stays in and leaves the cluster.
  *
- * <p>{@link ClusterMembership} is the entry point. {@code IncarnationStarter} joins and rejoins
- * (through {@code ClusterJoiner}), and {@code IncarnationListener} forwards the events of one
- * incarnation. {@code NodeNumberAssignment} finds the number for a name. {@link ClusterOperations}
- * provides the operator commands.
+ * <p>{@link ClusterMembership} is the entry point. {@code NodeIncarnationStarter} joins and rejoins
+ * (through {@code ClusterJoiner}), and {@code MembershipEventForwarder} forwards the events of one
+ * incarnation. {@code NodeNumberAssignment} finds the number for a name. {@link
+ * ClusterAdminOperations} provides the operator commands.
  *
  * <p>API: {@link ClusterConfig} and {@link ClusterMembers}. The rest may change in any release.
  */

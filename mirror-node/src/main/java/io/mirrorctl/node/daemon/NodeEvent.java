@@ -57,8 +57,9 @@ public record NodeEvent(
 
   /** Returns the event, including its severity, as one line of JSON. */
   public String toJson() {
-    ObjectNode json = ControlJson.MAPPER.valueToTree(this);
-    return ControlJson.MAPPER.writeValueAsString(json.put("severity", severity().toString()));
+    ObjectNode json = ControlSocketJsonSettings.MAPPER.valueToTree(this);
+    return ControlSocketJsonSettings.MAPPER.writeValueAsString(
+        json.put("severity", severity().toString()));
   }
 
   /** Returns the names of all events. */

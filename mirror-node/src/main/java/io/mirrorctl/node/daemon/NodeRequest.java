@@ -13,8 +13,8 @@ import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.FencingReport;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.cluster.QuorumReport;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.util.List;
 import java.util.Map;
@@ -57,7 +57,7 @@ public sealed interface NodeRequest<A> {
       boolean coherent)
       implements NodeRequest<ArrayDetail> {
     public Assemble {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       disks = List.copyOf(disks);
       checkArgument(!disks.isEmpty(), "no disks to assemble %s from", array);
       disks.forEach(NodeRequest::checkDisk);
@@ -96,7 +96,7 @@ public sealed interface NodeRequest<A> {
 
   /** Assembles the configured arrays or, if there are none, the arrays that are found. */
   @JsonTypeName("scan")
-  record Scan() implements NodeRequest<ScanResult> {}
+  record Scan() implements NodeRequest<DiskScanResult> {}
 
   /**
    * Records a running array so that it starts automatically. A shared array then starts on all
@@ -105,7 +105,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("remember")
   record Remember(String array) implements NodeRequest<Nothing> {
     public Remember {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -113,7 +113,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("forget")
   record Forget(String array) implements NodeRequest<Nothing> {
     public Forget {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -126,13 +126,13 @@ public sealed interface NodeRequest<A> {
 
   /** Lists the nodes and disk servers of the cluster. */
   @JsonTypeName("discover")
-  record Discover() implements Query<Topology> {}
+  record Discover() implements Query<KnownServerAddresses> {}
 
   /** Stops an array. The response is sent when its disks are closed. */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {
     public Stop {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -140,7 +140,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("detail")
   record Detail(String array) implements Query<ArrayDetail> {
     public Detail {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -163,7 +163,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("add")
   record Add(String array, String disk, boolean force) implements Previewable<ArrayDetail> {
     public Add {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkDisk(disk);
     }
   }
@@ -176,7 +176,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("confirm")
   record Confirm(String array, Optional<String> disk) implements NodeRequest<ArrayDetail> {
     public Confirm {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       disk.ifPresent(NodeRequest::checkDisk);
     }
   }
@@ -185,7 +185,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("fail")
   record Fail(String array, String disk) implements NodeRequest<ArrayDetail> {
     public Fail {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkDisk(disk);
     }
   }
@@ -194,7 +194,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("remove")
   record Remove(String array, String disk) implements Previewable<ArrayDetail> {
     public Remove {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkDisk(disk);
     }
   }
@@ -203,7 +203,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("re-add")
   record ReAdd(String array, String disk) implements Previewable<ArrayDetail> {
     public ReAdd {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkDisk(disk);
     }
   }
@@ -216,7 +216,7 @@ public sealed interface NodeRequest<A> {
   record Replace(String array, String disk, String with, boolean force)
       implements Previewable<ArrayDetail> {
     public Replace {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkDisk(disk);
       checkDisk(with);
     }
@@ -236,7 +236,7 @@ public sealed interface NodeRequest<A> {
     public static final long LARGEST = Long.MAX_VALUE;
 
     public Grow {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkArgument(members.isPresent() || sizeBytes.isPresent(), "nothing to grow");
       checkArgument(sizeBytes.orElse(1) > 0, "a size of %s bytes", sizeBytes);
     }
@@ -260,7 +260,7 @@ public sealed interface NodeRequest<A> {
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean force)
       implements Previewable<ArrayDetail> {
     public ChangeBitmap {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       requireNonNull(kind, "no kind of bitmap given");
     }
   }
@@ -273,7 +273,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("change-blocks")
   record ChangeLogicalBlocks(String array, int bytes) implements Previewable<ArrayDetail> {
     public ChangeLogicalBlocks {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -285,7 +285,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("change-sector-size")
   record ChangeSectorSize(String array, int bytes) implements Previewable<ArrayDetail> {
     public ChangeSectorSize {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -300,7 +300,7 @@ public sealed interface NodeRequest<A> {
   record ChangeChecksums(String array, Optional<Boolean> on, Optional<Checksums.Verify> verifyReads)
       implements Previewable<ArrayDetail> {
     public ChangeChecksums {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkArgument(on.isPresent() || verifyReads.isPresent(), "nothing to change");
       checkArgument(
           on.orElse(true) || verifyReads.isEmpty(), "reads cannot be verified without checksums");
@@ -323,7 +323,7 @@ public sealed interface NodeRequest<A> {
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean mend)
       implements NodeRequest<ScrubResult> {
     public Scrub {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkArgument(repair || from.isEmpty(), "a source member can be specified only for a repair");
       checkArgument(!(repair && mend), "a repair already includes mend");
     }
@@ -351,9 +351,10 @@ public sealed interface NodeRequest<A> {
    * @param restart whether to start at the beginning in any case
    */
   @JsonTypeName("check")
-  record Check(String array, boolean mend, boolean restart) implements NodeRequest<CheckResult> {
+  record Check(String array, boolean mend, boolean restart)
+      implements NodeRequest<ConsistencyCheckResult> {
     public Check {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -365,7 +366,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("damage")
   record Damage(String array, boolean acknowledge) implements NodeRequest<DamageReport> {
     public Damage {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 
@@ -380,7 +381,7 @@ public sealed interface NodeRequest<A> {
       OptionalLong max)
       implements NodeRequest<ArrayDetail> {
     public Sync {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkArgument(!(pause && resume), "cannot pause and resume in the same request");
     }
 
@@ -408,7 +409,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("wait")
   record Wait(String array, Until until, OptionalLong timeoutMillis) implements Query<ArrayDetail> {
     public Wait {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       requireNonNull(until, "until");
     }
 
@@ -463,7 +464,7 @@ public sealed interface NodeRequest<A> {
 
   /** Reports whether the node's host can be stopped without interrupting a clustered array. */
   @JsonTypeName("ok-to-stop")
-  record OkToStop() implements Query<StopReport> {}
+  record OkToStop() implements Query<HostShutdownReadiness> {}
 
   /** Reports how dead nodes are fenced. Nodes of the first release do not know this request. */
   @JsonTypeName("fencing")
@@ -477,9 +478,9 @@ public sealed interface NodeRequest<A> {
 
   /** Lists the locks of one shared array, or of all. */
   @JsonTypeName("locks")
-  record Locks(Optional<String> array) implements Query<List<ArrayLocks>> {
+  record Locks(Optional<String> array) implements Query<List<ArrayLockReport>> {
     public Locks {
-      array.ifPresent(ArrayNames::check);
+      array.ifPresent(ArrayNameValidator::check);
     }
   }
 
@@ -490,7 +491,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("why")
   record Why(Optional<String> array) implements Query<List<BlockedOperation>> {
     public Why {
-      array.ifPresent(ArrayNames::check);
+      array.ifPresent(ArrayNameValidator::check);
     }
   }
 
@@ -557,7 +558,7 @@ public sealed interface NodeRequest<A> {
 
   /** Changes an iSCSI target. */
   @JsonTypeName("change-target")
-  record ChangeTarget(TargetChange target) implements NodeRequest<Outcome> {
+  record ChangeTarget(TargetChangeRequest target) implements NodeRequest<Outcome> {
     public ChangeTarget {
       requireNonNull(target, "no change given");
     }
@@ -610,7 +611,7 @@ public sealed interface NodeRequest<A> {
 
   /** Reports which nodes serve iSCSI targets together. */
   @JsonTypeName("heads")
-  record Heads() implements Query<HeadsStatus> {}
+  record Heads() implements Query<IscsiHeadsStatus> {}
 
   /** Makes other nodes the masters of this node's LUNs. */
   @JsonTypeName("failover")
@@ -624,7 +625,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("prefer")
   record Prefer(String array, String node) implements NodeRequest<Outcome> {
     public Prefer {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
       checkNode(node);
     }
   }
@@ -633,7 +634,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("renew-lun")
   record RenewLun(String array) implements NodeRequest<Outcome> {
     public RenewLun {
-      ArrayNames.check(array);
+      ArrayNameValidator.check(array);
     }
   }
 

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import static java.util.stream.Collectors.toSet;
 
-import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -11,7 +11,7 @@ import java.util.Set;
 /**
  * The disks that {@code assemble --scan} searches and the arrays that it searches for.
  *
- * @param disks where to search for members; see {@link DiskSearch}
+ * @param disks where to search for members; see {@link MemberDiskScanner}
  * @param arrays the configured arrays, which are assembled when the node starts; if there are none,
  *     a scan assembles every complete array
  * @param last the file in which the node records the disks of its arrays so that it can find them

@@ -43,7 +43,7 @@ public record WantedArray(
   }
 
   public WantedArray {
-    ArrayNames.check(name);
+    ArrayNameValidator.check(name);
     disks = List.copyOf(disks);
     checkArgument(
         disks.isEmpty() == uuid.isPresent(), "array %s needs either its disks or its uuid", name);
@@ -55,6 +55,6 @@ public record WantedArray(
    * @throws IllegalArgumentException if the name is invalid
    */
   public static void checkName(String name) {
-    ArrayNames.check(name);
+    ArrayNameValidator.check(name);
   }
 }

@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -41,12 +41,12 @@ final class ChapSecret {
    * @throws IOException if a secret is unavailable, or its file is accessible to users other than
    *     the owner
    */
-  static Optional<TargetDirectory.Chap> of(TargetRecord.Initiator entry) throws IOException {
+  static Optional<IscsiTargetLookup.Chap> of(TargetRecord.Initiator entry) throws IOException {
     if (entry.chap().isEmpty()) {
       return Optional.empty();
     }
-    TargetDirectory.Credentials initiator = read(entry.chap().get());
-    Optional<TargetDirectory.Credentials> target =
+    IscsiTargetLookup.Credentials initiator = read(entry.chap().get());
+    Optional<IscsiTargetLookup.Credentials> target =
         entry.mutual().isPresent() ? Optional.of(read(entry.mutual().get())) : Optional.empty();
     if (target.filter(ours -> ours.secret().equals(initiator.secret())).isPresent()) {
       throw unusable(
@@ -54,10 +54,10 @@ final class ChapSecret {
           "the initiator's secret is the same, so anyone who knows it could impersonate"
               + " both sides; use a different secret");
     }
-    return Optional.of(new TargetDirectory.Chap(initiator, target));
+    return Optional.of(new IscsiTargetLookup.Chap(initiator, target));
   }
 
-  private static TargetDirectory.Credentials read(TargetRecord.Proof proof) throws IOException {
+  private static IscsiTargetLookup.Credentials read(TargetRecord.Proof proof) throws IOException {
     Path file = Path.of(proof.secretFile());
     if (Files.notExists(file)) {
       throw unusable(
@@ -85,7 +85,7 @@ final class ChapSecret {
           "a secret is one line of %d to %d bytes; write one that long"
               .formatted(MIN_BYTES, MAX_BYTES));
     }
-    return new TargetDirectory.Credentials(proof.user(), secret);
+    return new IscsiTargetLookup.Credentials(proof.user(), secret);
   }
 
   private static CommandException unusable(Path file, String why) {

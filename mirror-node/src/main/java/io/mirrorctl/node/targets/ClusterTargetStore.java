@@ -5,12 +5,12 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordCodec;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -29,11 +29,11 @@ public final class ClusterTargetStore implements TargetStore {
   private static final String HEAD = "head";
 
   private final Lockspace.Node node;
-  private final SharedRecords targets;
-  private final SharedRecords luns;
-  private final SharedRecords heads;
-  private final SharedRecords numbers;
-  private final SharedRecords configured;
+  private final ClusterTextRecordStore targets;
+  private final ClusterTextRecordStore luns;
+  private final ClusterTextRecordStore heads;
+  private final ClusterTextRecordStore numbers;
+  private final ClusterTextRecordStore configured;
   private final Map<Integer, OwnRecord> own = new HashMap<>();
 
   /**
@@ -43,11 +43,11 @@ public final class ClusterTargetStore implements TargetStore {
    */
   public ClusterTargetStore(Lockspace.Node node) {
     this.node = node;
-    this.targets = new SharedRecords(node, "targets");
-    this.luns = new SharedRecords(node, "luns");
-    this.heads = new SharedRecords(node, "heads");
-    this.numbers = new SharedRecords(node, "numbers");
-    this.configured = new SharedRecords(node, "configured");
+    this.targets = new ClusterTextRecordStore(node, "targets");
+    this.luns = new ClusterTextRecordStore(node, "luns");
+    this.heads = new ClusterTextRecordStore(node, "heads");
+    this.numbers = new ClusterTextRecordStore(node, "numbers");
+    this.configured = new ClusterTextRecordStore(node, "configured");
   }
 
   /** Runs a task whenever the targets or their heads may have changed. The task must not block. */
@@ -60,7 +60,8 @@ public final class ClusterTargetStore implements TargetStore {
   public List<TargetRecord> read() throws IOException {
     List<TargetRecord> all = new ArrayList<>();
     for (String name : Await.answer(targets.names(), "listing the targets")) {
-      Optional<SharedRecord> record = Await.answer(targets.read(name), "reading target " + name);
+      Optional<ClusterTextRecord> record =
+          Await.answer(targets.read(name), "reading target " + name);
       if (record.isPresent()) {
         all.add(decode(name, record.get().text()));
       }
@@ -124,9 +125,9 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   @Override
-  public LunStore lun(UUID array) {
+  public LunRecordStore lun(UUID array) {
     OwnRecord record = record(array);
-    return new LunStore() {
+    return new LunRecordStore() {
       @Override
       public Optional<LunRecord> load() throws IOException {
         Optional<String> text = record.read();
@@ -142,7 +143,7 @@ public final class ClusterTargetStore implements TargetStore {
 
       @Override
       public int maxBytes() {
-        return SharedRecords.MAX_BYTES;
+        return ClusterTextRecordStore.MAX_BYTES;
       }
 
       @Override
@@ -164,7 +165,7 @@ public final class ClusterTargetStore implements TargetStore {
     return all;
   }
 
-  private static Optional<Long> identity(SharedRecord record) {
+  private static Optional<Long> identity(ClusterTextRecord record) {
     try {
       return Optional.of(LunRecordCodec.decode(record.text()).identity());
     } catch (IOException e) {
@@ -247,23 +248,23 @@ public final class ClusterTargetStore implements TargetStore {
   // The heads of the targets with a mode
 
   /** Returns the entries that the heads last published. */
-  HeadsSnapshot heads() throws IOException {
-    var all = new ArrayList<HeadsSnapshot.Head>();
+  IscsiHeadsSnapshot heads() throws IOException {
+    var all = new ArrayList<IscsiHeadsSnapshot.Head>();
     for (String name : Await.answer(heads.names(), "listing the heads")) {
-      Optional<SharedRecord> record =
+      Optional<ClusterTextRecord> record =
           name.equals(HEAD)
               ? Optional.empty()
               : Await.answer(heads.read(name), "reading the entry of head %s".formatted(name));
       if (record.isPresent()) {
-        HeadRegistration entry = HeadRegistration.decode(record.get().text());
-        all.add(new HeadsSnapshot.Head(entry, !isGone(entry.incarnation())));
+        IscsiHeadRegistration entry = IscsiHeadRegistration.decode(record.get().text());
+        all.add(new IscsiHeadsSnapshot.Head(entry, !isGone(entry.incarnation())));
       }
     }
-    return HeadsSnapshot.of(all);
+    return IscsiHeadsSnapshot.of(all);
   }
 
   /** Publishes this head's entry to the other heads. */
-  void publish(HeadRegistration entry) throws IOException {
+  void publish(IscsiHeadRegistration entry) throws IOException {
     own.computeIfAbsent(
             entry.group(),
             group -> new OwnRecord(heads, Integer.toString(group), "the entry of this head"))
@@ -274,13 +275,13 @@ public final class ClusterTargetStore implements TargetStore {
    * Removes the entry of a head that is down, unless the head has returned. No other node may
    * remove the entry concurrently.
    */
-  void forget(HeadRegistration gone) throws IOException {
+  void forget(IscsiHeadRegistration gone) throws IOException {
     var record =
         new OwnRecord(
             heads, Integer.toString(gone.group()), "the entry of head %s".formatted(gone.node()));
     Optional<String> text = record.read();
     if (text.isPresent()) {
-      if (HeadRegistration.decode(text.get()).incarnation() != gone.incarnation()) {
+      if (IscsiHeadRegistration.decode(text.get()).incarnation() != gone.incarnation()) {
         throw new IOException(gone.node() + " is back");
       }
       record.remove(); // The removal succeeds only for the version that was read.
@@ -298,7 +299,7 @@ public final class ClusterTargetStore implements TargetStore {
    * <p>Threading: one thread at a time.
    */
   private static final class OwnRecord {
-    private final SharedRecords kind;
+    private final ClusterTextRecordStore kind;
     private final String name;
     private final String what;
 
@@ -313,17 +314,17 @@ public final class ClusterTargetStore implements TargetStore {
      *
      * @param what the description for messages, such as "target a"
      */
-    OwnRecord(SharedRecords kind, String name, String what) {
+    OwnRecord(ClusterTextRecordStore kind, String name, String what) {
       this.kind = kind;
       this.name = name;
       this.what = what;
     }
 
     Optional<String> read() throws IOException {
-      Optional<SharedRecord> found = Await.answer(kind.read(name), "reading " + what);
+      Optional<ClusterTextRecord> found = Await.answer(kind.read(name), "reading " + what);
       version = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
       known = true;
-      return found.map(SharedRecord::text);
+      return found.map(ClusterTextRecord::text);
     }
 
     /**

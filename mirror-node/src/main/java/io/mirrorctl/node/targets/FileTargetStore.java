@@ -6,7 +6,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.scsi.state.FileLunStore;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
 import java.nio.file.DirectoryStream;
@@ -131,7 +131,7 @@ final class FileTargetStore implements TargetStore {
   }
 
   @Override
-  public LunStore lun(UUID array) {
+  public LunRecordStore lun(UUID array) {
     return new FileLunStore(lunFile(array));
   }
 

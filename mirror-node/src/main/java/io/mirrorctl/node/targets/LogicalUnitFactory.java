@@ -3,13 +3,13 @@ package io.mirrorctl.node.targets;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.ClusterLunGate;
-import io.mirrorctl.ha.ClusterLunGateManager;
+import io.mirrorctl.ha.ClusterLunAdmissionGate;
+import io.mirrorctl.ha.ClusterLunAdmissionManager;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -31,8 +31,8 @@ import java.util.function.Supplier;
 record LogicalUnitFactory(
     LunArrayProvider arrays,
     TargetStore store,
-    Optional<ClusterLunGateManager> gates,
-    Optional<BiFunction<UUID, TargetMode, PortGroups>> groups,
+    Optional<ClusterLunAdmissionManager> gates,
+    Optional<BiFunction<UUID, IscsiTargetMultipathMode, PortGroups>> groups,
     Env env) {
   private static final System.Logger LOG = System.getLogger(LogicalUnitFactory.class.getName());
 
@@ -47,7 +47,7 @@ record LogicalUnitFactory(
    */
   record Unit(
       LogicalUnit logical,
-      LunState state,
+      LunRecordAccessor state,
       PortGroups groups,
       BlockDevice medium,
       Supplier<Optional<LunLabel>> stranger,
@@ -81,7 +81,7 @@ record LogicalUnitFactory(
     UUID array = lun.arrayUuid();
     var card = new LunLabelUpdater(arrays.cards(), store, target, lun);
     Closer rest = Closer.create(); // Closes the resources in reverse order.
-    LunState state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
+    LunRecordAccessor state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
     BlockDevice medium =
         rest.register(
             arrays.medium(
@@ -95,9 +95,10 @@ record LogicalUnitFactory(
     return new Unit(logical, state, heads, medium, card::foreignLabel, rest);
   }
 
-  private LunState openJoint(UUID array, LunLabelUpdater card, Closer rest) throws IOException {
-    ClusterLunGateManager heads = gates.orElseThrow();
-    LunState state = ClusterLunGate.open(heads, array, card.fallbackIdentity());
+  private LunRecordAccessor openJoint(UUID array, LunLabelUpdater card, Closer rest)
+      throws IOException {
+    ClusterLunAdmissionManager heads = gates.orElseThrow();
+    LunRecordAccessor state = ClusterLunAdmissionGate.open(heads, array, card.fallbackIdentity());
     rest.register(() -> {
       if (heads.hasLease()) {
         state.close();
@@ -109,23 +110,24 @@ record LogicalUnitFactory(
     return state;
   }
 
-  private LunState openAlone(TargetRecord.Lun lun, LunLabelUpdater card, Closer rest)
+  private LunRecordAccessor openAlone(TargetRecord.Lun lun, LunLabelUpdater card, Closer rest)
       throws IOException {
     UUID array = lun.arrayUuid();
     if (!lun.sharedWithNbd()) {
       arrays.claim(array);
     }
-    LunStore kept = gates.isPresent() ? store.lun(array) : card.onDisks(store.lun(array));
-    LunState state = rest.register(LunState.open(kept, card.fallbackIdentity(), env));
+    LunRecordStore kept = gates.isPresent() ? store.lun(array) : card.onDisks(store.lun(array));
+    LunRecordAccessor state =
+        rest.register(LunRecordAccessor.open(kept, card.fallbackIdentity(), env));
     if (state.isLost()) {
       LOG.log(
           Level.WARNING,
           "array {0} is not served as a LUN on this node yet: {1}; see mirrorctl target list",
           array,
-          LunState.LOST);
+          LunRecordAccessor.LOST);
     }
     if (gates.isPresent()) {
-      ClusterLunGateManager.Restorer restorer = state::restore;
+      ClusterLunAdmissionManager.Restorer restorer = state::restore;
       gates.get().onLoss(array, restorer);
       rest.register(() -> gates.get().forget(array, restorer));
     }

@@ -4,7 +4,7 @@ import static io.mirrorctl.node.targets.TargetOperations.refused;
 
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
 import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.util.Optional;
@@ -22,7 +22,7 @@ final class LunLabelImporter {
       new LunLabelStore.StoredLabel(0, Optional.empty());
 
   private final LogicalUnitFactory source;
-  private final TargetChange.Map wanted;
+  private final TargetChangeRequest.Map wanted;
   private final UUID array;
   private final String owner;
   private final Optional<LunLabel> label;
@@ -32,7 +32,7 @@ final class LunLabelImporter {
    */
   private final boolean seen;
 
-  LunLabelImporter(LogicalUnitFactory source, TargetChange.Map wanted, UUID array)
+  LunLabelImporter(LogicalUnitFactory source, TargetChangeRequest.Map wanted, UUID array)
       throws IOException {
     this.source = source;
     this.wanted = wanted;
@@ -96,7 +96,7 @@ final class LunLabelImporter {
       requireConsentToDropReservations();
       return fresh;
     }
-    return last.record().with(HeadRoles.NONE).started();
+    return last.record().with(LunMasterAssignment.NONE).started();
   }
 
   /**

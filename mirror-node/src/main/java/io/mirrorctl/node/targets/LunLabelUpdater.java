@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Optional;
@@ -48,8 +48,8 @@ final class LunLabelUpdater {
   }
 
   /** Wraps a store so that each saved LUN record is also written to the label on the disks. */
-  LunStore onDisks(LunStore inner) {
-    return new LunStore() {
+  LunRecordStore onDisks(LunRecordStore inner) {
+    return new LunRecordStore() {
       @Override
       public Optional<LunRecord> load() throws IOException {
         Optional<LunRecord> found = inner.load();

@@ -23,7 +23,7 @@ final class LunMapping {
   private final LunArrayProvider arrays;
   private final ServedTarget target;
   private final TargetRecord record;
-  private final TargetChange.Map wanted;
+  private final TargetChangeRequest.Map wanted;
   private final LunArrayProvider.ArrayProperties array;
 
   /**
@@ -34,7 +34,7 @@ final class LunMapping {
   LunMapping(
       ServedTargets served,
       ServedTarget target,
-      TargetChange.Map wanted,
+      TargetChangeRequest.Map wanted,
       LunArrayProvider.ArrayProperties array) {
     this.served = served;
     this.store = served.store();

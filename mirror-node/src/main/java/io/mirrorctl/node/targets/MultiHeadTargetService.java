@@ -4,12 +4,12 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.ClusterLunGateManager;
-import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.ha.link.LinkPeer;
-import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.ScsiCommandForwarder;
+import io.mirrorctl.ha.link.InterlinkPeer;
+import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.targets.HeadComponents.Component;
+import io.mirrorctl.node.targets.IscsiTargetComponents.Component;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.ScsiTarget;
 import java.io.Closeable;
@@ -50,24 +50,24 @@ public final class MultiHeadTargetService implements Closeable {
   private final String node;
   private final ReentrantLock changes;
   private final int group;
-  private final ClusterLunGateManager gates;
+  private final ClusterLunAdmissionManager gates;
   private final ClusterTargetStore store;
 
   private final TargetChangeLock turn;
   private final TargetChangeLock.ChangeFollower follow;
   private final NodeTargetManager.PortalControl door;
-  private final HeadRoster roster;
+  private final IscsiHeadRegistry roster;
   private final ServedTargets served;
-  private final MasterElection masters;
-  private final HeadOperations operations;
-  private final HeadInterlink link;
+  private final LunMasterElection masters;
+  private final IscsiHaAdminOperations operations;
+  private final InterlinkForwardingService link;
 
   /**
    * The components of this head, which stop in reverse order. On a stop, other heads first become
    * the masters of this head's LUNs. The portals then close, and finally the other heads learn that
    * this head no longer has any arrays.
    */
-  private final HeadComponents components;
+  private final IscsiTargetComponents components;
 
   private final Env env;
 
@@ -90,12 +90,12 @@ public final class MultiHeadTargetService implements Closeable {
       String node,
       ReentrantLock changes,
       int group,
-      ClusterLunGateManager gates,
+      ClusterLunAdmissionManager gates,
       ClusterTargetStore store,
       TargetChangeLock.ChangeFollower follow,
       LunArrayProvider arrays,
       NodeTargetManager.PortalControl door,
-      HeadInterlink.Setup interlink,
+      InterlinkForwardingService.Setup interlink,
       Env env) {
     this.node = node;
     this.env = env;
@@ -106,20 +106,20 @@ public final class MultiHeadTargetService implements Closeable {
     this.follow = follow;
     this.turn = new TargetChangeLock(gates.lockspace(), follow, env);
     this.door = door;
-    this.roster = new HeadRoster(group, store);
-    var proxy = new CommandProxy(this::scsiTarget, env);
-    BiFunction<UUID, TargetMode, PortGroups> groups =
-        (array, mode) -> new HeadPortGroups(array, mode, group, roster::heads, proxy);
+    this.roster = new IscsiHeadRegistry(group, store);
+    var proxy = new ScsiCommandForwarder(this::scsiTarget, env);
+    BiFunction<UUID, IscsiTargetMultipathMode, PortGroups> groups =
+        (array, mode) -> new IscsiHeadPortGroups(array, mode, group, roster::heads, proxy);
     var source =
         new LogicalUnitFactory(arrays, store, Optional.of(gates), Optional.of(groups), env);
     this.served = new ServedTargets(source, gates::hasLease);
     this.link =
-        new HeadInterlink(
+        new InterlinkForwardingService(
             interlink, node, group, gates.incarnation(), roster::heads, served, proxy, env);
-    this.masters = new MasterElection(group, roster::living, env);
-    this.operations = new HeadOperations(node, served, masters, roster, env);
+    this.masters = new LunMasterElection(group, roster::living, env);
+    this.operations = new IscsiHaAdminOperations(node, served, masters, roster, env);
     this.components =
-        new HeadComponents(
+        new IscsiTargetComponents(
             new Component(RECORDS, turn::begin, turn, () -> gates.hasLease() ? "ok" : "held"),
             new Component(
                 LUNS, follow::follow, served::clear, () -> isReady() ? "ready" : "waiting"),
@@ -154,7 +154,7 @@ public final class MultiHeadTargetService implements Closeable {
     return served;
   }
 
-  HeadsSnapshot heads() {
+  IscsiHeadsSnapshot heads() {
     return roster.heads();
   }
 
@@ -220,7 +220,7 @@ public final class MultiHeadTargetService implements Closeable {
                 .head()
                 .equals(
                     node)) // The sessions of this node are excluded, because its own targets have
-                           // more current data on them.
+        // more current data on them.
         .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
         .distinct()
         .toList();
@@ -231,7 +231,7 @@ public final class MultiHeadTargetService implements Closeable {
     boolean isAlone =
         heads().all().values().stream()
             .noneMatch(head -> head.entry().group() != group && head.has(array));
-    return isAlone && target.mode().equals(Optional.of(TargetMode.PROXY))
+    return isAlone && target.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY))
         ? initiatorsElsewhere(target.name())
         : List.of();
   }
@@ -254,7 +254,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /** Starts serving the targets in the given records, jointly with the given heads. */
-  void follow(List<TargetRecord> records, HeadsSnapshot heads) throws IOException {
+  void follow(List<TargetRecord> records, IscsiHeadsSnapshot heads) throws IOException {
     roster.updateOthers(heads);
     served.follow(records);
     settle();
@@ -337,7 +337,7 @@ public final class MultiHeadTargetService implements Closeable {
   private List<PortalAddress> allPortals() {
     var all = new ArrayList<PortalAddress>();
     portals.forEach(address -> all.add(new PortalAddress(address, group)));
-    for (HeadsSnapshot.Head head : heads().all().values()) {
+    for (IscsiHeadsSnapshot.Head head : heads().all().values()) {
       if (head.entry().group() != group) {
         head.entry()
             .addresses()
@@ -392,7 +392,7 @@ public final class MultiHeadTargetService implements Closeable {
     }
   }
 
-  private HeadRegistration entry() {
+  private IscsiHeadRegistration entry() {
     List<String> arrays =
         served.units().values().stream()
             .filter(LogicalUnitFactory.Unit::isReady)
@@ -404,22 +404,22 @@ public final class MultiHeadTargetService implements Closeable {
     return entry(arrays, sessions);
   }
 
-  private HeadRegistration entry(
+  private IscsiHeadRegistration entry(
       List<String> arrays, Map<String, List<TargetStatus.Session>> sessions) {
-    return new HeadRegistration(
+    return new IscsiHeadRegistration(
         group, node, gates.incarnation(), portals, link.address(), arrays, sessions);
   }
 
-  HeadsStatus status(Map<Long, String> dying) {
-    return new HeadsStatusBuilder(node, heads(), served, dying)
-        .status(components.status(), link.status(), link.other().map(LinkPeer::name));
+  IscsiHeadsStatus status(Map<Long, String> dying) {
+    return new IscsiHeadsStatusBuilder(node, heads(), served, dying)
+        .status(components.status(), link.status(), link.other().map(InterlinkPeer::name));
   }
 
   /**
    * Returns the operator commands for the heads, after catching up with the latest changes of other
    * nodes.
    */
-  HeadOperations operations() throws IOException {
+  IscsiHaAdminOperations operations() throws IOException {
     catchUp();
     return operations;
   }
@@ -427,7 +427,7 @@ public final class MultiHeadTargetService implements Closeable {
   /** Forgets a head; see {@link TargetOperations#forget}. */
   String forget(String head) throws IOException {
     return turn.change(() -> {
-      HeadRegistration gone = operations().find(head).entry();
+      IscsiHeadRegistration gone = operations().find(head).entry();
       if (gates.isMember(gone.group())) {
         throw TargetOperations.refused(
             "cannot forget %s because it is in the cluster; stop it first".formatted(gone.node()));

@@ -2,9 +2,9 @@ package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.ha.ClusterLunGateManager;
-import io.mirrorctl.iscsi.TargetDirectory;
-import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
+import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.IOException;
@@ -22,9 +22,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The iSCSI targets of a node or its cluster, and the logic that determines when this node serves
- * them. A failover target has no {@code TargetMode} and is served by one head at a time. A
- * standalone node is always the head of its own targets. A multi-head target has a mode and is
- * served by several heads together.
+ * them. A failover target has no {@code IscsiTargetMultipathMode} and is served by one head at a
+ * time. A standalone node is always the head of its own targets. A multi-head target has a mode and
+ * is served by several heads together.
  *
  * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
  */
@@ -115,14 +115,16 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /** Returns the interface through which initiators discover the targets and log in. */
-  public TargetDirectory logins() {
+  public IscsiTargetLookup logins() {
     return logins;
   }
 
   // Targets with one head
 
   private ServedTargets single(
-      Optional<ClusterLunGateManager> gates, TargetStore store, @Nullable BooleanSupplier isHead) {
+      Optional<ClusterLunAdmissionManager> gates,
+      TargetStore store,
+      @Nullable BooleanSupplier isHead) {
     return new ServedTargets(
         new LogicalUnitFactory(arrays, store, gates, Optional.empty(), env), isHead);
   }
@@ -148,12 +150,13 @@ public final class NodeTargetManager implements Closeable {
    * @param gates the gates of this incarnation
    * @param isHead returns whether, at the time of the call, no other node can be the head
    */
-  public void begin(ClusterLunGateManager gates, ClusterTargetStore shared, BooleanSupplier isHead)
+  public void begin(
+      ClusterLunAdmissionManager gates, ClusterTargetStore shared, BooleanSupplier isHead)
       throws IOException {
     begin(Optional.of(gates), shared, isHead);
   }
 
-  void begin(Optional<ClusterLunGateManager> gates, TargetStore shared, BooleanSupplier isHead)
+  void begin(Optional<ClusterLunAdmissionManager> gates, TargetStore shared, BooleanSupplier isHead)
       throws IOException {
     changes.lock();
     try {
@@ -230,11 +233,11 @@ public final class NodeTargetManager implements Closeable {
    *     {@link MultiHeadTargetService#begin}
    */
   public MultiHeadTargetService join(
-      ClusterLunGateManager gates,
+      ClusterLunAdmissionManager gates,
       ClusterTargetStore shared,
       int group,
       PortalControl door,
-      HeadInterlink.Setup interlink)
+      InterlinkForwardingService.Setup interlink)
       throws IOException {
     var ours =
         new MultiHeadTargetService(
@@ -297,7 +300,7 @@ public final class NodeTargetManager implements Closeable {
       List<TargetRecord> records = shared.read();
       // Read the heads after the targets, because a head lists an array as in use before it maps
       // the array.
-      HeadsSnapshot heads = shared.heads();
+      IscsiHeadsSnapshot heads = shared.heads();
       if (!records.equals(known.inCluster())) {
         known.setIdentities(shared.identities());
       }

@@ -30,19 +30,19 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
   /** The maximum length of the encoded text, which must fit into a cluster record. */
   private static final int MAX_ENCODED_LENGTH = 64 << 10;
 
-  private static final ImmutableSet<String> ANY = ImmutableSet.of(TargetChange.ANY);
+  private static final ImmutableSet<String> ANY = ImmutableSet.of(TargetChangeRequest.ANY);
 
   /**
    * A LUN number that was released.
    *
    * @param array the array that had the number
-   * @param initiators the initiators that were connected at the time; {@link TargetChange#ANY}
-   *     represents all initiators
+   * @param initiators the initiators that were connected at the time; {@link
+   *     TargetChangeRequest#ANY} represents all initiators
    */
   record Former(int number, UUID array, ImmutableSet<String> initiators) {
     private ImmutableSet<String> stillAmong(Collection<String> connected) {
       return connected.stream()
-          .filter(one -> initiators.contains(one) || initiators.contains(TargetChange.ANY))
+          .filter(one -> initiators.contains(one) || initiators.contains(TargetChangeRequest.ANY))
           .collect(toImmutableSet());
     }
   }

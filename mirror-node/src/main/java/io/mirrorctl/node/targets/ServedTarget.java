@@ -208,7 +208,7 @@ final class ServedTarget {
     @Override
     public ScsiCommand take(long lun, byte[] cdb) {
       ScsiCommand command = nexus.take(lun, cdb);
-      return mayAnswer == null ? command : new LeaseCheckedCommand(command, mayAnswer, end);
+      return mayAnswer == null ? command : new LeaseGuardedScsiCommand(command, mayAnswer, end);
     }
 
     @Override

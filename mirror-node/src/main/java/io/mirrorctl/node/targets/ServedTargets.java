@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import com.google.common.io.Closer;
-import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
+import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import java.io.IOException;
 import java.util.Collection;
 import java.util.LinkedHashMap;
@@ -17,8 +17,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A set of targets that this node presents to initiators, with their logical units. A set contains
- * only one kind of target: either targets with a {@link TargetMode}, which several heads serve
- * together, or targets that one node serves at a time.
+ * only one kind of target: either targets with a {@link IscsiTargetMultipathMode}, which several
+ * heads serve together, or targets that one node serves at a time.
  *
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
@@ -108,7 +108,7 @@ final class ServedTargets {
 
   /**
    * Updates this set so that it serves exactly the given targets. Targets of the other kind (with
-   * or without a {@link TargetMode}) are ignored.
+   * or without a {@link IscsiTargetMultipathMode}) are ignored.
    */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -168,7 +168,7 @@ final class TargetChangeLock implements Closeable {
       }
     } catch (IOException e) { // The ZooKeeper servers are unreachable.
       why.addSuppressed(e);
-      Background.onSuccess(
+      BackgroundTasks.onSuccess(
           asked,
           late -> {
             if (late instanceof LockOutcome.Granted) {

@@ -35,7 +35,7 @@ public final class TargetConfigApplier {
   private final LunArrayProvider arrays;
 
   /** The configured LUNs that could not be mapped yet, in the order of the file. */
-  private final Set<TargetChange.Map> pending = new CopyOnWriteArraySet<>();
+  private final Set<TargetChangeRequest.Map> pending = new CopyOnWriteArraySet<>();
 
   /**
    * Whether this process has already applied its configuration file, or has decided not to apply
@@ -85,7 +85,9 @@ public final class TargetConfigApplier {
    * @return the arrays whose LUNs are still pending
    */
   public synchronized Set<String> applyOnce() throws IOException {
-    return started ? pending.stream().map(TargetChange.Map::array).collect(toSet()) : apply();
+    return started
+        ? pending.stream().map(TargetChangeRequest.Map::array).collect(toSet())
+        : apply();
   }
 
   /**
@@ -109,10 +111,10 @@ public final class TargetConfigApplier {
   }
 
   /** Drops the pending LUNs that a successful operator command has superseded. */
-  public void changed(TargetChange change) {
-    if (change instanceof TargetChange.Map map) {
+  public void changed(TargetChangeRequest change) {
+    if (change instanceof TargetChangeRequest.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
-    } else if (change instanceof TargetChange.Delete) {
+    } else if (change instanceof TargetChangeRequest.Delete) {
       pending.removeIf(lun -> lun.target().equals(change.target()));
     }
   }
@@ -124,7 +126,7 @@ public final class TargetConfigApplier {
 
   private WantedTarget current(TargetRecord target) {
     String name = target.name();
-    Stream<TargetChange.Map> waiting =
+    Stream<TargetChangeRequest.Map> waiting =
         pending.stream()
             .filter(lun -> lun.target().equals(name) && !isMapped(lun.array()))
             .filter(lun -> lun.lun().stream().noneMatch(target.numbers()::contains));
@@ -133,7 +135,7 @@ public final class TargetConfigApplier {
         target.mode(),
         Stream.concat(target.luns().stream().map(lun -> lun.command(name)), waiting).toList(),
         target.initiators().stream()
-            .map(one -> new TargetChange.Allow(name, one.name(), one.chap(), one.mutual()))
+            .map(one -> new TargetChangeRequest.Allow(name, one.name(), one.chap(), one.mutual()))
             .toList());
   }
 
@@ -167,7 +169,7 @@ public final class TargetConfigApplier {
   private void createIfMissing(WantedTarget one) throws IOException {
     Optional<TargetRecord> made = known.localRecord(one.name());
     if (made.isEmpty()) {
-      var _ = operations.change(new TargetChange.Create(one.name(), one.mode()));
+      var _ = operations.change(new TargetChangeRequest.Create(one.name(), one.mode()));
     } else if (!made.get().mode().equals(one.mode())) {
       throw TargetOperations.refused(
           ("target %s was created %s, but the configuration defines it %s; the mode of a"
@@ -178,10 +180,11 @@ public final class TargetConfigApplier {
     }
   }
 
-  private static String describeMode(Optional<TargetMode> mode) {
+  private static String describeMode(Optional<IscsiTargetMultipathMode> mode) {
     return mode.map(one ->
             "with mode %s%s"
-                .formatted(one.word(), one == TargetMode.BALANCED ? " and balanced" : ""))
+                .formatted(
+                    one.word(), one == IscsiTargetMultipathMode.BALANCED ? " and balanced" : ""))
         .orElse("without a mode");
   }
 
@@ -192,14 +195,14 @@ public final class TargetConfigApplier {
   private void applyLuns(WantedTarget one, Set<String> missing) throws IOException {
     for (TargetRecord.Lun lun : record(one).luns()) {
       if (one.luns().stream().noneMatch(lun::matches)) {
-        var _ = operations.change(new TargetChange.Unmap(one.name(), lun.number()));
+        var _ = operations.change(new TargetChangeRequest.Unmap(one.name(), lun.number()));
       }
     }
-    Map<TargetChange.Map, Integer> former = formerNumbers(one);
+    Map<TargetChangeRequest.Map, Integer> former = formerNumbers(one);
     // Map the arrays that had a LUN number before first, because hosts already know those numbers.
-    Set<TargetChange.Map> luns = new LinkedHashSet<>(former.keySet());
+    Set<TargetChangeRequest.Map> luns = new LinkedHashSet<>(former.keySet());
     luns.addAll(one.luns());
-    for (TargetChange.Map map : luns) {
+    for (TargetChangeRequest.Map map : luns) {
       if (!mapIfMissing(one, map, former)) {
         missing.add(map.array());
       }
@@ -210,9 +213,9 @@ public final class TargetConfigApplier {
    * Returns the previous LUN numbers of the arrays that are about to be mapped again. Reads the
    * disks of each array.
    */
-  private Map<TargetChange.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
-    Map<TargetChange.Map, Integer> former = new LinkedHashMap<>();
-    for (TargetChange.Map map : one.luns()) {
+  private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
+    Map<TargetChangeRequest.Map, Integer> former = new LinkedHashMap<>();
+    for (TargetChangeRequest.Map map : one.luns()) {
       Optional<UUID> array = hasMatchingLun(map) ? Optional.empty() : inUse(map.array());
       if (array.isPresent()) {
         formerNumber(one.name(), array.get()).ifPresent(number -> former.put(map, number));
@@ -259,7 +262,7 @@ public final class TargetConfigApplier {
    * Maps the array as a LUN unless it is already mapped. Returns false if the array is not running.
    */
   private boolean mapIfMissing(
-      WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
+      WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
       throws IOException {
     if (hasMatchingLun(map)) {
       pending.remove(map);
@@ -282,7 +285,7 @@ public final class TargetConfigApplier {
     return true;
   }
 
-  private boolean hasMatchingLun(TargetChange.Map map) {
+  private boolean hasMatchingLun(TargetChangeRequest.Map map) {
     return known.localRecord(map.target()).stream()
         .flatMap(record -> record.luns().stream())
         .anyMatch(lun -> lun.matches(map));
@@ -294,8 +297,8 @@ public final class TargetConfigApplier {
    * arrays may start in any order, and a node that has lost its state must assign the same numbers
    * again.
    */
-  private TargetChange.Map numbered(
-      WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
+  private TargetChangeRequest.Map numbered(
+      WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
       throws IOException {
     if (map.lun().isPresent() || former.containsKey(map)) {
       return map;
@@ -305,7 +308,7 @@ public final class TargetConfigApplier {
     taken.addAll(former.values());
     one.luns().forEach(other -> other.lun().ifPresent(taken::add));
     int number = 0;
-    for (TargetChange.Map other : one.luns()) {
+    for (TargetChangeRequest.Map other : one.luns()) {
       if (other.lun().isPresent() || hasMatchingLun(other) || former.containsKey(other)) {
         continue;
       }
@@ -323,7 +326,7 @@ public final class TargetConfigApplier {
   /** Maps the pending LUNs of an array that was missing and may be running now. */
   public synchronized void arrived(String array) throws IOException {
     for (WantedTarget one : wanted) {
-      for (TargetChange.Map map : one.luns()) {
+      for (TargetChangeRequest.Map map : one.luns()) {
         if (map.array().equals(array) && pending.contains(map)) {
           var _ = mapIfMissing(one, map, formerNumbers(one));
         }

@@ -12,14 +12,17 @@ public final class TargetConfigSerializer {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", target.name());
     target.mode().ifPresent(mode -> keys.put("mode", mode.word()));
-    target.mode().filter(TargetMode.BALANCED::equals).ifPresent(_ -> keys.put("balanced", true));
+    target
+        .mode()
+        .filter(IscsiTargetMultipathMode.BALANCED::equals)
+        .ifPresent(_ -> keys.put("balanced", true));
     keys.put("luns", target.luns().stream().map(TargetConfigSerializer::lun).toList());
     keys.put(
         "initiators", target.initiators().stream().map(TargetConfigSerializer::initiator).toList());
     return keys;
   }
 
-  private static Map<String, Object> lun(TargetChange.Map lun) {
+  private static Map<String, Object> lun(TargetChangeRequest.Map lun) {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("array", lun.array());
     lun.lun().ifPresent(number -> keys.put("lun", number));
@@ -34,7 +37,7 @@ public final class TargetConfigSerializer {
     return keys;
   }
 
-  private static Object initiator(TargetChange.Allow initiator) {
+  private static Object initiator(TargetChangeRequest.Allow initiator) {
     if (initiator.chap().isEmpty()) {
       return initiator.initiator();
     }

@@ -6,7 +6,7 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.IscsiName;
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.scsi.Nexus;
@@ -26,7 +26,7 @@ import java.util.function.BiConsumer;
  *
  * <p>Threading: may be used from any thread.
  */
-final class TargetLoginHandler implements TargetDirectory {
+final class TargetLoginHandler implements IscsiTargetLookup {
   private static final String NO_LEASE =
       "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 

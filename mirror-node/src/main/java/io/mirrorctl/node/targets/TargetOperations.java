@@ -5,7 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -38,7 +38,7 @@ public final class TargetOperations {
   }
 
   /** Applies a change to a target. */
-  public String change(TargetChange change) throws IOException {
+  public String change(TargetChangeRequest change) throws IOException {
     return runExclusively(() -> isJoint(change), () -> changeHere(change));
   }
 
@@ -65,14 +65,15 @@ public final class TargetOperations {
   }
 
   /** Returns whether the change concerns a target that several nodes serve together. */
-  private boolean isJoint(TargetChange change) {
-    return change instanceof TargetChange.Create create
+  private boolean isJoint(TargetChangeRequest change) {
+    return change instanceof TargetChangeRequest.Create create
         ? create.mode().isPresent()
         : known.inCluster(change.target()).filter(TargetRecord::hasMode).isPresent();
   }
 
-  private String changeHere(TargetChange change) throws IOException {
-    if (change instanceof TargetChange.Create && known.inCluster(change.target()).isPresent()) {
+  private String changeHere(TargetChangeRequest change) throws IOException {
+    if (change instanceof TargetChangeRequest.Create
+        && known.inCluster(change.target()).isPresent()) {
       throw exists(change.target());
     }
     if (!isJoint(change)) {
@@ -87,21 +88,22 @@ public final class TargetOperations {
     return done;
   }
 
-  private String change(ServedTargets served, TargetChange change) throws IOException {
+  private String change(ServedTargets served, TargetChangeRequest change) throws IOException {
     String name = change.target();
     return switch (change) {
-      case TargetChange.Create c -> create(served, c);
-      case TargetChange.Delete _ -> delete(served, find(served, name));
-      case TargetChange.Map c -> map(served, find(served, name), c);
-      case TargetChange.Unmap c -> unmap(served, find(served, name), c);
-      case TargetChange.Allow c -> allow(served, find(served, name), c);
-      case TargetChange.Deny c -> deny(served, find(served, name), c);
+      case TargetChangeRequest.Create c -> create(served, c);
+      case TargetChangeRequest.Delete _ -> delete(served, find(served, name));
+      case TargetChangeRequest.Map c -> map(served, find(served, name), c);
+      case TargetChangeRequest.Unmap c -> unmap(served, find(served, name), c);
+      case TargetChangeRequest.Allow c -> allow(served, find(served, name), c);
+      case TargetChangeRequest.Deny c -> deny(served, find(served, name), c);
     };
   }
 
-  private String create(ServedTargets served, TargetChange.Create wanted) throws IOException {
+  private String create(ServedTargets served, TargetChangeRequest.Create wanted)
+      throws IOException {
     String name = wanted.target();
-    if (wanted.mode().equals(Optional.of(TargetMode.PROXY))
+    if (wanted.mode().equals(Optional.of(IscsiTargetMultipathMode.PROXY))
         && !known.requireJoint().hasInterlink()) {
       throw refused(
           "node %s has no interlink, which --mode proxy needs on each node that serves the target; start them with --interlink"
@@ -145,7 +147,7 @@ public final class TargetOperations {
     return name + " is deleted";
   }
 
-  private String map(ServedTargets served, ServedTarget target, TargetChange.Map wanted)
+  private String map(ServedTargets served, ServedTarget target, TargetChangeRequest.Map wanted)
       throws IOException {
     LunArrayProvider.ArrayProperties array = known.arrays().find(wanted.array());
     Optional<TargetRegistry.Use> use = known.anyUse(array.uuid());
@@ -181,11 +183,11 @@ public final class TargetOperations {
     Stream<String> known =
         target.record().initiators().stream()
             .map(TargetRecord.Initiator::name)
-            .filter(name -> !name.equals(TargetChange.ANY));
+            .filter(name -> !name.equals(TargetChangeRequest.ANY));
     return Stream.concat(connected(target).stream(), known).distinct().toList();
   }
 
-  private String unmap(ServedTargets served, ServedTarget target, TargetChange.Unmap wanted)
+  private String unmap(ServedTargets served, ServedTarget target, TargetChangeRequest.Unmap wanted)
       throws IOException {
     TargetRecord record = target.record();
     TargetRecord.Lun lun =
@@ -211,7 +213,8 @@ public final class TargetOperations {
     return "%s is no longer a LUN of %s".formatted(lun.array(), record.name());
   }
 
-  private static String allow(ServedTargets served, ServedTarget target, TargetChange.Allow wanted)
+  private static String allow(
+      ServedTargets served, ServedTarget target, TargetChangeRequest.Allow wanted)
       throws IOException {
     TargetRecord.Initiator entry = TargetRecord.Initiator.of(wanted);
     var _ = ChapSecret.of(entry);
@@ -241,7 +244,7 @@ public final class TargetOperations {
   }
 
   private static boolean isAny(String initiator) {
-    return initiator.equals(TargetChange.ANY);
+    return initiator.equals(TargetChangeRequest.ANY);
   }
 
   /** Replaces the allowed initiators of a target that this node serves with the given entries. */
@@ -275,11 +278,12 @@ public final class TargetOperations {
     return name;
   }
 
-  private static String deny(ServedTargets served, ServedTarget target, TargetChange.Deny wanted)
+  private static String deny(
+      ServedTargets served, ServedTarget target, TargetChangeRequest.Deny wanted)
       throws IOException {
     TargetRecord record = target.record();
     String name = wanted.initiator();
-    if (!isAny(name) && record.entry(TargetChange.ANY).isPresent()) {
+    if (!isAny(name) && record.entry(TargetChangeRequest.ANY).isPresent()) {
       throw refused(
           ("%s allows any initiator, so %s cannot be denied individually; allow the"
                   + " others by name, then use mirrorctl target deny %s any")
@@ -304,7 +308,7 @@ public final class TargetOperations {
 
   /** Resumes serving an array as a LUN although its reservations have been lost. */
   public String renew(String array) throws IOException {
-    LunState state =
+    LunRecordAccessor state =
         known
             .served()
             .flatMap(some -> some.unit(array).stream())
@@ -326,7 +330,7 @@ public final class TargetOperations {
   }
 
   /** Returns the operator commands for the heads that serve targets together. */
-  public HeadOperations headOperations() throws IOException {
+  public IscsiHaAdminOperations headOperations() throws IOException {
     return known.requireJoint().operations();
   }
 

@@ -30,7 +30,10 @@ import tools.jackson.databind.json.JsonMapper;
  * @param initiators the initiators that may log in
  */
 public record TargetRecord(
-    String name, Optional<TargetMode> mode, List<Lun> luns, List<Initiator> initiators) {
+    String name,
+    Optional<IscsiTargetMultipathMode> mode,
+    List<Lun> luns,
+    List<Initiator> initiators) {
   /** The highest LUN number. All initiators can address LUNs up to this number. */
   static final int HIGHEST_LUN = 255;
 
@@ -100,8 +103,8 @@ public record TargetRecord(
     }
 
     /** Returns the command that creates exactly this LUN. */
-    TargetChange.Map command(String target) {
-      return TargetChange.Map.builder(target, array)
+    TargetChangeRequest.Map command(String target) {
+      return TargetChangeRequest.Map.builder(target, array)
           .lun(number)
           .thin(thin)
           .removable(removable)
@@ -113,7 +116,7 @@ public record TargetRecord(
     }
 
     /** Returns whether the given command would create this LUN. */
-    boolean matches(TargetChange.Map wanted) {
+    boolean matches(TargetChangeRequest.Map wanted) {
       return wanted.array().equals(array)
           && wanted.lun().orElse(number) == number
           && wanted.thin().orElse(thin) == thin
@@ -128,15 +131,15 @@ public record TargetRecord(
   /**
    * An initiator that may log in.
    *
-   * @param name the name of the initiator, or {@link TargetChange#ANY}
+   * @param name the name of the initiator, or {@link TargetChangeRequest#ANY}
    */
   public record Initiator(String name, Optional<Proof> chap, Optional<Proof> mutual) {
     public Initiator {
-      name = TargetChange.initiatorName(name);
+      name = TargetChangeRequest.initiatorName(name);
     }
 
     /** Returns the entry that the given command creates. */
-    static Initiator of(TargetChange.Allow wanted) {
+    static Initiator of(TargetChangeRequest.Allow wanted) {
       return new Initiator(wanted.initiator(), wanted.chap(), wanted.mutual());
     }
   }
@@ -168,10 +171,11 @@ public record TargetRecord(
   }
 
   /**
-   * Returns whether the target has a mode for which {@link TargetMode#needsWriteOrdering} is true.
+   * Returns whether the target has a mode for which {@link
+   * IscsiTargetMultipathMode#needsWriteOrdering} is true.
    */
   boolean needsWriteOrdering() {
-    return mode.filter(TargetMode::needsWriteOrdering).isPresent();
+    return mode.filter(IscsiTargetMultipathMode::needsWriteOrdering).isPresent();
   }
 
   /** Returns the LUN to which the array is mapped, if any. */
@@ -194,7 +198,7 @@ public record TargetRecord(
    * precedence over the wildcard entry.
    */
   Optional<Initiator> entryFor(String initiator) {
-    return entry(initiator).or(() -> entry(TargetChange.ANY));
+    return entry(initiator).or(() -> entry(TargetChangeRequest.ANY));
   }
 
   /** Returns the entry with exactly the given name, if any. */

@@ -16,8 +16,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of
- * the other nodes. A failover target has no {@code TargetMode} and is served by one head at a time.
- * A multi-head target has a mode and is served by several heads together.
+ * the other nodes. A failover target has no {@code IscsiTargetMultipathMode} and is served by one
+ * head at a time. A multi-head target has a mode and is served by several heads together.
  *
  * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
  */
@@ -53,7 +53,7 @@ public final class TargetRegistry {
   /** The cluster's targets as of the last time that this node read them. */
   private volatile List<TargetRecord> records = List.of();
 
-  private volatile Supplier<HeadsSnapshot> heads = () -> HeadsSnapshot.NONE;
+  private volatile Supplier<IscsiHeadsSnapshot> heads = () -> IscsiHeadsSnapshot.NONE;
 
   /** The WWIDs that the cluster has stored for its LUNs, by array. */
   private volatile Map<UUID, Long> identities = Map.of();
@@ -92,9 +92,8 @@ public final class TargetRegistry {
   void endSingle(ServedTargets ours) {
     single = null;
     head = Optional::empty;
-    if (ours
-        .isLoaded()) { // If loading did not finish, keep the earlier records, which are more
-                       // complete.
+    if (ours.isLoaded()) { // If loading did not finish, keep the earlier records, which are more
+      // complete.
       records =
           Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
               .toList();
@@ -116,7 +115,7 @@ public final class TargetRegistry {
   }
 
   /** Sets the cluster's targets, and the heads that serve the multi-head targets. */
-  void setClusterTargets(List<TargetRecord> now, Supplier<HeadsSnapshot> by) {
+  void setClusterTargets(List<TargetRecord> now, Supplier<IscsiHeadsSnapshot> by) {
     records = List.copyOf(now);
     heads = by;
   }
@@ -292,7 +291,7 @@ public final class TargetRegistry {
   public List<TargetStatus> list() {
     Optional<ServedTargets> ours = single().filter(ServedTargets::isLoaded);
     List<String> alone = head().stream().toList();
-    HeadsSnapshot together = heads();
+    IscsiHeadsSnapshot together = heads();
     Stream<TargetStatus> here =
         ours.stream()
             .flatMap(some -> some.all().stream())
@@ -318,7 +317,7 @@ public final class TargetRegistry {
   }
 
   /** Returns the nodes that serve the multi-head targets. */
-  HeadsSnapshot heads() {
+  IscsiHeadsSnapshot heads() {
     return joint().map(MultiHeadTargetService::heads).orElseGet(heads);
   }
 
@@ -327,8 +326,8 @@ public final class TargetRegistry {
    *
    * @param dying the incarnations that have not been declared dead yet, with the reason for each
    */
-  public HeadsStatus heads(Map<Long, String> dying) throws CommandException {
-    return joint == null && isHead ? HeadsStatus.unknown(node) : requireJoint().status(dying);
+  public IscsiHeadsStatus heads(Map<Long, String> dying) throws CommandException {
+    return joint == null && isHead ? IscsiHeadsStatus.unknown(node) : requireJoint().status(dying);
   }
 
   /**
@@ -337,7 +336,7 @@ public final class TargetRegistry {
    */
   public List<String> portals() {
     return heads().all().values().stream()
-        .filter(HeadsSnapshot.Head::isUp)
+        .filter(IscsiHeadsSnapshot.Head::isUp)
         .flatMap(one -> one.entry().addresses().stream())
         .toList();
   }
@@ -367,7 +366,7 @@ public final class TargetRegistry {
   }
 
   /** Returns this node's interlink, if it has one. */
-  public Optional<HeadsStatus.Link> link() {
+  public Optional<IscsiHeadsStatus.Link> link() {
     return joint().flatMap(ours -> ours.status(Map.of()).link());
   }
 }

@@ -12,7 +12,7 @@ import java.util.function.Function;
  *
  * @param iqn the name of the target
  * @param mode {@code single} if the target belongs to one node, {@code failover} if one node of a
- *     cluster serves it at a time, and otherwise the name of its {@link TargetMode}
+ *     cluster serves it at a time, and otherwise the name of its {@link IscsiTargetMultipathMode}
  * @param balanced whether all heads are equal to the master
  * @param head the node that currently serves the target, or empty if no node does or several nodes
  *     can
@@ -47,8 +47,8 @@ public record TargetStatus(
       Map<UUID, Long> identities) {
     return new TargetStatus(
         target.name(),
-        target.mode().map(TargetMode::word).orElse(isShared ? "failover" : "single"),
-        target.mode().equals(Optional.of(TargetMode.BALANCED)),
+        target.mode().map(IscsiTargetMultipathMode::word).orElse(isShared ? "failover" : "single"),
+        target.mode().equals(Optional.of(IscsiTargetMultipathMode.BALANCED)),
         target.mode().isPresent() ? Optional.empty() : heads.stream().findFirst(),
         heads,
         target.luns().stream()

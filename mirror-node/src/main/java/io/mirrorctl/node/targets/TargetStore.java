@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.List;
@@ -41,7 +41,7 @@ interface TargetStore extends Closeable {
    * Returns the store that holds an array's LUN record while the array is mapped; see
    * docs/reference/formats.md.
    */
-  LunStore lun(UUID array);
+  LunRecordStore lun(UUID array);
 
   /**
    * Returns the number of the last LUN label that this node wrote to, or adopted from, the array's

@@ -20,9 +20,9 @@ import java.util.Set;
  */
 public record WantedTarget(
     String name,
-    Optional<TargetMode> mode,
-    List<TargetChange.Map> luns,
-    List<TargetChange.Allow> initiators) {
+    Optional<IscsiTargetMultipathMode> mode,
+    List<TargetChangeRequest.Map> luns,
+    List<TargetChangeRequest.Allow> initiators) {
   public WantedTarget {
     luns = ImmutableList.copyOf(luns);
     initiators = ImmutableList.copyOf(initiators);
@@ -30,14 +30,14 @@ public record WantedTarget(
 
   /** Creates a target that one node serves at a time. */
   public WantedTarget(
-      String name, List<TargetChange.Map> luns, List<TargetChange.Allow> initiators) {
+      String name, List<TargetChangeRequest.Map> luns, List<TargetChangeRequest.Allow> initiators) {
     this(name, Optional.empty(), luns, initiators);
   }
 
   /** Checks the CHAP secret files, and returns one sentence for each problem found. */
   public List<String> secretFileProblems() {
     List<String> wrong = new ArrayList<>();
-    for (TargetChange.Allow initiator : initiators) {
+    for (TargetChangeRequest.Allow initiator : initiators) {
       try {
         var _ = ChapSecret.of(TargetRecord.Initiator.of(initiator));
       } catch (IOException e) {

@@ -7,7 +7,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.OtherHost;
 import io.mirrorctl.nbd.client.NbdClientConfig;
@@ -23,7 +23,8 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests a host that has an array attached and dies without closing its connection. */
 class DeadHostTest {
-  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
 
   @Test
   void itDoesNotKeepTheArrayFromBeingStopped(@TempDir Path directory) throws Exception {

@@ -26,7 +26,7 @@ class FenceCommandTest {
   }
 
   private static Answer fence(String command) {
-    return fence(command, ShellCommandCheck.DEFAULT_TIMEOUT);
+    return fence(command, ShellCommandPredicate.DEFAULT_TIMEOUT);
   }
 
   @Test

@@ -12,8 +12,8 @@ import org.junit.jupiter.api.Test;
 /** Tests the messages for operators while dead nodes await a fence command. */
 class FencingReportTest {
   private final List<ClusterEvent> events = new ArrayList<>();
-  private final IncarnationListener life =
-      new IncarnationListener(
+  private final MembershipEventForwarder life =
+      new MembershipEventForwarder(
           "n1",
           number -> "n" + number,
           number -> "n" + number,

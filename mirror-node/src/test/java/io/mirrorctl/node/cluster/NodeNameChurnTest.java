@@ -86,7 +86,7 @@ class NodeNameChurnTest {
     Optional<Integer> number = known.numberOf(name).or(known::free);
     if (number.isEmpty()) {
       number =
-          new NodeNumberReuse(
+          new NodeNumberReusePolicy(
                   known,
                   new ClusterRoster(
                       bug == Bug.WHO_IS_THERE ? Set.of() : there.keySet(),
@@ -119,7 +119,7 @@ class NodeNameChurnTest {
     if (tenures.containsKey(number)) {
       return Optional.of("the slot of number %d waits for a takeover".formatted(number));
     }
-    return now - gone.getOrDefault(number, 0L) < NodeNumberReuse.RESTART.toMillis()
+    return now - gone.getOrDefault(number, 0L) < NodeNumberReusePolicy.RESTART.toMillis()
         ? Optional.of("the node of number %d has just gone".formatted(number))
         : Optional.empty();
   }

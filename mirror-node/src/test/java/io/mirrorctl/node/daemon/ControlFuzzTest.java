@@ -19,10 +19,11 @@ class ControlFuzzTest {
   static void controlRequest(byte[] input) {
     try {
       NodeRequest<?> request =
-          ControlJson.MAPPER.readValue(new String(input, UTF_8), NodeRequest.class);
+          ControlSocketJsonSettings.MAPPER.readValue(new String(input, UTF_8), NodeRequest.class);
       if (request != null) {
-        String written = ControlJson.MAPPER.writeValueAsString(request);
-        assertThat(ControlJson.MAPPER.readValue(written, NodeRequest.class)).isEqualTo(request);
+        String written = ControlSocketJsonSettings.MAPPER.writeValueAsString(request);
+        assertThat(ControlSocketJsonSettings.MAPPER.readValue(written, NodeRequest.class))
+            .isEqualTo(request);
       }
     } catch (JacksonException e) {
       assertThat(e.getOriginalMessage()).isNotBlank();

@@ -11,7 +11,7 @@ import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.Map;
@@ -29,7 +29,7 @@ class LostRecordsTest extends MultiNodeFixture {
         .collect(joining(", "));
   }
 
-  private static LunState unit(MultiHeadTestNode node, String array) {
+  private static LunRecordAccessor unit(MultiHeadTestNode node, String array) {
     return node.joint.served().units().get(node.arrays.find(array).uuid()).state();
   }
 
@@ -41,7 +41,7 @@ class LostRecordsTest extends MultiNodeFixture {
     }
   }
 
-  private static void reset(LunState state) throws Exception {
+  private static void reset(LunRecordAccessor state) throws Exception {
     var _ = state.change(new LunRecord.Change(LunRecord.Cause.RESET, Optional.empty()), now -> now);
   }
 
@@ -76,7 +76,10 @@ class LostRecordsTest extends MultiNodeFixture {
       last.create(A);
       last.map(A, "good");
       last.map(A, "vol");
-      var _ = last.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      var _ =
+          last.targets
+              .operations()
+              .change(new TargetChangeRequest.Allow(A, TargetChangeRequest.ANY));
       array = last.arrays.find("vol").uuid();
       last.targets.leave();
       last.store.removeLun(array);
@@ -118,7 +121,10 @@ class LostRecordsTest extends MultiNodeFixture {
         var other = new MultiHeadTestNode(server, 2)) {
       node.create(A);
       node.map(A, "vol");
-      var _ = node.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      var _ =
+          node.targets
+              .operations()
+              .change(new TargetChangeRequest.Allow(A, TargetChangeRequest.ANY));
       other.follow();
       Nexus session = other.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       until(() -> outcome(session, 0, WRITE).equals("GOOD"));

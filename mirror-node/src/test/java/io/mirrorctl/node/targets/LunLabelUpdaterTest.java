@@ -41,15 +41,15 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     return record;
   }
 
-  static TargetChange.Map known(boolean moved, boolean copy) {
-    return TargetChange.Map.builder(DISKS, "vol").moved(moved).copy(copy).build();
+  static TargetChangeRequest.Map known(boolean moved, boolean copy) {
+    return TargetChangeRequest.Map.builder(DISKS, "vol").moved(moved).copy(copy).build();
   }
 
   @Test
   void aNodeThatHasLostItsStateContinuesFromTheLabel() throws Exception {
     LunRecord before;
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map("other"));
       targets.operations().change(map());
       before = reserve(targets);
@@ -71,7 +71,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   void anotherNodesLunIsServedOnlyAfterAnOperatorDeclaresItsOrigin() throws Exception {
     LunRecord before;
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       before = reserve(targets);
     }
@@ -79,7 +79,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     directory = Files.createTempDirectory(directory, "n2");
     arrays.cards = new FakeLunLabels("node n2", arrays.cards.notes());
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       assertThatThrownBy(() -> targets.operations().change(map()))
           .hasMessageContaining("LUN 0 of %s on node n1".formatted(DISKS))
           .hasMessageContaining("--moved")
@@ -91,7 +91,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
       assertThat(now.owner()).isEqualTo("node n2");
       assertThat(now.record().reservations()).isEqualTo(before.reservations());
 
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       assertThat(arrays.cards.card(ARRAY).isUnmapped()).isTrue();
       assertThat(arrays.cards.card(ARRAY).record()).isEqualTo(LunRecord.first(before.identity()));
       assertThatThrownBy(() -> targets.operations().change(known(true, false)))
@@ -134,7 +134,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     Path state = directory.resolve("targets");
     Path old = directory.resolve("old");
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       copyState(state, old);
       LunRecord _ = reserve(targets);
@@ -157,14 +157,14 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   @Test
   void anUnmappedArrayIsNewEvenIfItsDisksWereOfflineThen() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       LunRecord _ = reserve(targets);
       arrays.cards.away().add(ARRAY);
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       arrays.cards.away().clear();
-      targets.operations().change(new TargetChange.Create(DISKS + "2"));
-      targets.operations().change(new TargetChange.Map(DISKS + "2", "vol"));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
+      targets.operations().change(new TargetChangeRequest.Map(DISKS + "2", "vol"));
       assertThat(arrays.cards.card(ARRAY).record().reservations()).isEqualTo(Reservations.NONE);
     }
   }
@@ -172,10 +172,10 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   @Test
   void aCopyKeepsItsOwnNameWhenItIsMappedAgain() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(known(false, true));
       String name = targets.known().list().getFirst().luns().getFirst().identity();
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       targets.operations().change(map());
       assertThat(targets.known().list().getFirst().luns().getFirst().identity()).isEqualTo(name);
     }
@@ -187,7 +187,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   @Test
   void anArrayKeepsTheNumberOnItsDisksBesideNewOnes() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
     }
     directory = Files.createTempDirectory(directory, "container");
@@ -203,7 +203,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   void aLabelOfAnEarlierReleaseGetsItsBlockSizesAndKeepsItsReservations() throws Exception {
     LunRecord before;
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       before = reserve(targets);
     }
@@ -218,20 +218,20 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
   @Test
   void staleReservationsAreNeverRestored() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       var _ = reserve(targets);
     }
     arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
     directory = Files.createTempDirectory(directory, "container");
-    var forced = TargetChange.Map.builder(DISKS, "vol").force(true).moved(true).build();
+    var forced = TargetChangeRequest.Map.builder(DISKS, "vol").force(true).moved(true).build();
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       arrays.endFails = true;
       assertThatThrownBy(() -> targets.operations().change(forced))
           .hasMessageContaining("cannot be written");
       arrays.endFails = false;
-      for (TargetChange.Map map : List.of(map(), known(true, false))) {
+      for (TargetChangeRequest.Map map : List.of(map(), known(true, false))) {
         assertThatThrownBy(() -> targets.operations().change(map))
             .hasMessageContaining("--moved --force");
       }
@@ -246,7 +246,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     Path old = directory.resolve("old");
     LunRecord before;
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       copyState(state, old);
       targets.operations().change(map());
       before = reserve(targets);
@@ -263,7 +263,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     Path state = directory.resolve("targets");
     Path old = directory.resolve("old");
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       copyState(state, old);
       var _ = reserve(targets);
@@ -274,7 +274,7 @@ class LunLabelUpdaterTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
 
       assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isFalse();
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       targets.operations().change(map());
       assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isTrue();
     }

@@ -71,15 +71,15 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
     try (var here = new MultiHeadTestNode(server, 1);
         var there = new MultiHeadTestNode(server, 2)) {
       here.create(A);
-      var _ = here.targets.operations().change(new TargetChange.Allow(A, HOST));
+      var _ = here.targets.operations().change(new TargetChangeRequest.Allow(A, HOST));
       Nexus session = there.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       there.joint.refresh();
-      assertThatThrownBy(() -> here.targets.operations().change(new TargetChange.Delete(A)))
+      assertThatThrownBy(() -> here.targets.operations().change(new TargetChangeRequest.Delete(A)))
           .hasMessageContaining("is not deleted, as " + HOST + " (at n2) may be using it");
 
       session.close();
       there.joint.refresh();
-      assertThat(here.targets.operations().change(new TargetChange.Delete(A)))
+      assertThat(here.targets.operations().change(new TargetChangeRequest.Delete(A)))
           .isEqualTo(A + " is deleted");
       assertThat(there.joint.served().all()).isEmpty();
     }
@@ -92,7 +92,10 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       String target = Strings.padEnd(A, LONGEST_NAME, '-');
       node.create(target);
       node.map(target, "vol");
-      var _ = node.targets.operations().change(new TargetChange.Allow(target, TargetChange.ANY));
+      var _ =
+          node.targets
+              .operations()
+              .change(new TargetChangeRequest.Allow(target, TargetChangeRequest.ANY));
       UUID array = node.arrays.find("vol").uuid();
       assertThat(isMaster(node, array)).as("who maps an array leads it").isTrue();
       var sessions = new ArrayList<Nexus>();
@@ -121,7 +124,11 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
         var next = new MultiHeadTestNode(server, 2, false)) {
       first.create(A);
       first.map(A, "vol");
-      var _ = first.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      var _ =
+          first
+              .targets
+              .operations()
+              .change(new TargetChangeRequest.Allow(A, TargetChangeRequest.ANY));
       Nexus session = next.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       var seen = new ArrayList<String>();
       next.opened =

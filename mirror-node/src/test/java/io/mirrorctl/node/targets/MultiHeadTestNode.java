@@ -5,9 +5,9 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.ha.ClusterLunGateManager;
+import io.mirrorctl.ha.ClusterLunAdmissionManager;
 import io.mirrorctl.ha.RealMember;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
@@ -28,8 +28,8 @@ final class MultiHeadTestNode implements AutoCloseable {
   final RealMember member;
   final Arrays arrays = new Arrays();
   final ClusterTargetStore store;
-  final SharedRecords luns;
-  final ClusterLunGateManager gates;
+  final ClusterTextRecordStore luns;
+  final ClusterLunAdmissionManager gates;
   final NodeTargetManager targets;
   final MultiHeadTargetService joint;
 
@@ -44,8 +44,8 @@ final class MultiHeadTestNode implements AutoCloseable {
     member = new RealMember(server, "/targets-of-heads", number);
     Lockspace.Node node = member.node();
     store = new ClusterTargetStore(node);
-    luns = new SharedRecords(node, "luns");
-    gates = ClusterLunGateManager.join(node, member.membership(), Map.of());
+    luns = new ClusterTextRecordStore(node, "luns");
+    gates = ClusterLunAdmissionManager.join(node, member.membership(), Map.of());
     targets = new NodeTargetManager("n" + number, arrays, new Unheard(), Env.system());
     joint =
         targets.join(
@@ -62,7 +62,7 @@ final class MultiHeadTestNode implements AutoCloseable {
               @Override
               public void close() {}
             },
-            new HeadInterlink.Setup(
+            new InterlinkForwardingService.Setup(
                 Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
     if (begins) {
       joint.begin();
@@ -73,11 +73,13 @@ final class MultiHeadTestNode implements AutoCloseable {
     var _ =
         targets
             .operations()
-            .change(new TargetChange.Create(target, Optional.of(TargetMode.ACTIVE_ACTIVE)));
+            .change(
+                new TargetChangeRequest.Create(
+                    target, Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE)));
   }
 
   void map(String target, String array) throws IOException {
-    var _ = targets.operations().change(new TargetChange.Map(target, array));
+    var _ = targets.operations().change(new TargetChangeRequest.Map(target, array));
   }
 
   void follow() {

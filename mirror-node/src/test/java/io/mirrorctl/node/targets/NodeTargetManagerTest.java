@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.state.LunStore;
+import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -20,7 +20,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
   @Test
   void storedTargetsAreRestoredCompletelyOrNotAtAll() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       assertThatThrownBy(this::open).hasMessageContaining("another process");
     }
@@ -50,7 +50,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
   @Test
   void aNodeThatCannotTakeTargetsOverKeepsOthersFromWritingToThem() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
     }
     Path kept = directory.resolve("targets");
@@ -100,7 +100,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     }
 
     @Override
-    public LunStore lun(UUID array) {
+    public LunRecordStore lun(UUID array) {
       return files.lun(array);
     }
 
@@ -120,10 +120,10 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     String bad = DISKS + "2";
     try (NodeTargetManager targets = open()) {
       for (String target : List.of(DISKS, bad)) {
-        targets.operations().change(new TargetChange.Create(target));
+        targets.operations().change(new TargetChangeRequest.Create(target));
         targets
             .operations()
-            .change(new TargetChange.Map(target, target.equals(bad) ? "other" : "vol"));
+            .change(new TargetChangeRequest.Map(target, target.equals(bad) ? "other" : "vol"));
       }
     }
     Path kept = directory.resolve("targets");

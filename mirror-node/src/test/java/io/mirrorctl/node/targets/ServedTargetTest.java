@@ -6,14 +6,14 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LogicalUnitProperties;
-import io.mirrorctl.scsi.MasterForwardingPath;
+import io.mirrorctl.scsi.LunMasterCommandForwarder;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
 import java.util.List;
@@ -32,17 +32,17 @@ class ServedTargetTest {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
-          public MasterForwardingPath proxy() {
+          public LunMasterCommandForwarder proxy() {
             throw new OutOfMemoryError("planted");
           }
         };
     var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
-    LunState state = LunState.open(new NoOpLunStore(), 1, Env.system());
+    LunRecordAccessor state = LunRecordAccessor.open(new NoOpLunStore(), 1, Env.system());
     var scsi = new ScsiTarget(NAME);
     var disk = new SimDisk("data", 1 << 20);
     scsi.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));
     var everybody =
-        new TargetRecord.Initiator(TargetChange.ANY, Optional.empty(), Optional.empty());
+        new TargetRecord.Initiator(TargetChangeRequest.ANY, Optional.empty(), Optional.empty());
     var record = new TargetRecord(NAME, Optional.empty(), List.of(), List.of(everybody));
     var target = new ServedTarget(record, scsi, null, Env.system());
     var host = new InitiatorPort("iqn.2026-01.test:host", 1);

@@ -3,11 +3,11 @@ package io.mirrorctl.node.targets;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LogicalUnitProperties;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
@@ -29,10 +29,10 @@ public final class SimulatedUnit {
   private final long incarnation;
   private final ClusterTargetStore store;
   private final ScsiTarget target;
-  private final CommandProxy link;
-  private final MasterElection masters;
+  private final ScsiCommandForwarder link;
+  private final LunMasterElection masters;
   private final Map<UUID, LogicalUnitFactory.Unit> units;
-  private final HeadRoster roster;
+  private final IscsiHeadRegistry roster;
 
   /**
    * Creates the unit.
@@ -40,7 +40,12 @@ public final class SimulatedUnit {
    * @param group the tag of this head's port group
    */
   public SimulatedUnit(
-      TargetMode mode, UUID array, int group, Lockspace.Node node, LunState state, BlockDevice disk)
+      IscsiTargetMultipathMode mode,
+      UUID array,
+      int group,
+      Lockspace.Node node,
+      LunRecordAccessor state,
+      BlockDevice disk)
       throws IOException {
     Env env = node.env();
     this.array = array;
@@ -48,10 +53,10 @@ public final class SimulatedUnit {
     this.incarnation = node.standing().incarnation();
     this.store = new ClusterTargetStore(node);
     this.target = new ScsiTarget(TARGET, incarnation);
-    this.link = new CommandProxy(_ -> Optional.of(target), env);
-    this.roster = new HeadRoster(group, store);
-    this.masters = new MasterElection(group, roster::heads, env);
-    var groups = new HeadPortGroups(array, mode, group, roster::heads, link);
+    this.link = new ScsiCommandForwarder(_ -> Optional.of(target), env);
+    this.roster = new IscsiHeadRegistry(group, store);
+    this.masters = new LunMasterElection(group, roster::heads, env);
+    var groups = new IscsiHeadPortGroups(array, mode, group, roster::heads, link);
     var shape = new LogicalUnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
     this.units =
@@ -64,7 +69,7 @@ public final class SimulatedUnit {
   }
 
   /** Returns whether only the master writes to the array. */
-  public static boolean hasOneWriter(TargetMode mode) {
+  public static boolean hasOneWriter(IscsiTargetMultipathMode mode) {
     return !mode.needsWriteOrdering();
   }
 
@@ -72,8 +77,11 @@ public final class SimulatedUnit {
    * Returns the number of heads through which hosts can write, regardless of which head is the
    * master.
    */
-  public static int writers(TargetMode mode, int heads) {
-    int most = mode == TargetMode.PROXY ? 2 : heads; // The interlink connects only two heads.
+  public static int writers(IscsiTargetMultipathMode mode, int heads) {
+    int most =
+        mode == IscsiTargetMultipathMode.PROXY
+            ? 2
+            : heads; // The interlink connects only two heads.
     return mode.others().isActive() ? Math.min(most, heads) : 1;
   }
 
@@ -82,7 +90,7 @@ public final class SimulatedUnit {
   }
 
   /** Returns the proxy through which the master executes commands, if the mode requires that. */
-  public CommandProxy link() {
+  public ScsiCommandForwarder link() {
     return link;
   }
 
@@ -92,14 +100,14 @@ public final class SimulatedUnit {
    * which a third head cannot know.
    */
   public Object view() {
-    HeadsSnapshot now = roster.heads();
+    IscsiHeadsSnapshot now = roster.heads();
     return List.of(now, link.isReachable() || !now.isLinked(group));
   }
 
   /** Performs the check that {@link MultiHeadTargetService} runs periodically. */
   public void look() throws IOException {
     var entry =
-        new HeadRegistration(
+        new IscsiHeadRegistration(
             group,
             "n" + group,
             incarnation,

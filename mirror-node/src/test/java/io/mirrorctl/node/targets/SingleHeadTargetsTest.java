@@ -29,10 +29,13 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
   @BeforeEach
   void reserve() throws Exception {
     try (var node = head(1)) {
-      var _ = node.targets.operations().change(new TargetChange.Create(DISKS));
+      var _ = node.targets.operations().change(new TargetChangeRequest.Create(DISKS));
       node.map(DISKS, "good");
       node.map(DISKS, "vol");
-      var _ = node.targets.operations().change(new TargetChange.Allow(DISKS, TargetChange.ANY));
+      var _ =
+          node.targets
+              .operations()
+              .change(new TargetChangeRequest.Allow(DISKS, TargetChangeRequest.ANY));
       array = node.arrays.find("vol").uuid();
       Nexus owner = connect(node, "owner");
       assertThat(outcome(owner, 1, "5f 00 00 0000 00000018 00", NO_KEY + KEY + NO_KEY))
@@ -121,7 +124,7 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
   void aCopyHasItsOwnWwidOnAStandbyNodeAndAfterItsRecordIsLost() throws Exception {
     try (var node = head(2);
         var standby = new MultiHeadTestNode(server, 3)) {
-      var _ = node.targets.operations().change(new TargetChange.Unmap(DISKS, 1));
+      var _ = node.targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 1));
       standby.follow();
       var _ = node.targets.operations().change(LunLabelUpdaterTest.known(false, true));
       String copy = wwid(node);

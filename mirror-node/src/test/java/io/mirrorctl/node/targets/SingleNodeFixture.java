@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
 import io.mirrorctl.scsi.Nexus;
@@ -56,20 +56,20 @@ abstract class SingleNodeFixture {
     return targets;
   }
 
-  static TargetChange.Map map() {
+  static TargetChangeRequest.Map map() {
     return map("vol");
   }
 
-  static TargetChange.Map map(String array) {
-    return new TargetChange.Map(DISKS, array);
+  static TargetChangeRequest.Map map(String array) {
+    return new TargetChangeRequest.Map(DISKS, array);
   }
 
-  static TargetChange.Allow allow(String initiator) {
-    return new TargetChange.Allow(DISKS, initiator);
+  static TargetChangeRequest.Allow allow(String initiator) {
+    return new TargetChangeRequest.Allow(DISKS, initiator);
   }
 
   static Nexus connect(NodeTargetManager targets, String initiator, Runnable end)
-      throws TargetDirectory.Unavailable {
+      throws IscsiTargetLookup.Unavailable {
     return targets.logins().connect(DISKS, new InitiatorPort(initiator, 1), 1, end);
   }
 

@@ -22,7 +22,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   void configuredTargetsBecomeWhatTheConfigurationSays() throws IOException {
     var only = new WantedTarget(DISKS, List.of(map()), List.of(allow(HOST)));
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS + "2"));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
       arrays.inUse = false;
       var wanted = new TargetConfigApplier(List.of(only), targets);
       assertThat(wanted.apply()).containsExactly("vol");
@@ -35,7 +35,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
       assertThat(made.luns()).hasSize(1);
       assertThat(made.initiators()).hasSize(1);
 
-      targets.operations().change(allow(TargetChange.ANY));
+      targets.operations().change(allow(TargetChangeRequest.ANY));
       arrays.inUse = false;
       assertThat(wanted.apply()).as("what is there needs no array").isEmpty();
       assertThat(targets.known().list().getFirst()).isEqualTo(made);
@@ -51,11 +51,11 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   @Test
   void aConfiguredLunThatIsRefusedKeepsNoOtherFromBeingServed() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
       Nexus host = connect(targets, HOST, () -> {});
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       var wanted =
           new WantedTarget(DISKS, List.of(map("other").at(0), map("web")), List.of(allow(HOST)));
       assertThat(new TargetConfigApplier(List.of(wanted), targets).apply()).isEmpty();
@@ -68,7 +68,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
 
   @Test
   void configuredLunsHaveTheirPlaceInTheListWhicheverComesFirst() throws Exception {
-    List<TargetChange.Map> luns =
+    List<TargetChangeRequest.Map> luns =
         List.of(map("mail"), map("web"), map("db").at(0), map("vol"), map("logs"));
     var wanted = List.of(new WantedTarget(DISKS, luns, List.of()));
     for (List<String> order :
@@ -95,11 +95,14 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   void aConfiguredTargetThatIsThereWithAnotherModeIsRefused() throws IOException {
     var proxy =
         new WantedTarget(
-            DISKS, Optional.of(TargetMode.PROXY), List.of(map()), List.of(allow(HOST)));
+            DISKS,
+            Optional.of(IscsiTargetMultipathMode.PROXY),
+            List.of(map()),
+            List.of(allow(HOST)));
     try (NodeTargetManager targets = open()) {
       var wanted = new TargetConfigApplier(List.of(proxy), targets);
       assertThatThrownBy(wanted::apply).hasMessageContaining("belongs to no cluster");
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       assertThatThrownBy(wanted::apply)
           .hasMessageContaining(
               "was created without a mode, but the configuration defines it with mode")
@@ -117,7 +120,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
   void aHeadWithoutTheSecretOfAConfiguredInitiatorServesTheOthers() throws IOException {
     Path secret = secret();
     var proof = new TargetRecord.Proof("host", secret.toString());
-    var host = new TargetChange.Allow(DISKS, HOST, Optional.of(proof), Optional.empty());
+    var host = new TargetChangeRequest.Allow(DISKS, HOST, Optional.of(proof), Optional.empty());
     var only = new WantedTarget(DISKS, List.of(map()), List.of(host, allow(HOST + "2")));
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
@@ -151,7 +154,7 @@ class TargetConfigApplierTest extends SingleNodeFixture {
 
       arrays.inUse = true;
       wanted.arrived("vol");
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       wanted.arrived("vol");
       assertThat(wanted.applyOnce()).as("after the node has rejoined its cluster").isEmpty();
       assertThat(wanted.current().getFirst().luns()).isEmpty();

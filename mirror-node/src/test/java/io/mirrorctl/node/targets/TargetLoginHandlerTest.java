@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
@@ -21,22 +21,22 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   @Test
   void anInitiatorDiscoversOnlyTargetsThatAllowIt() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
-      targets.operations().change(new TargetChange.Create(DISKS + "2"));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS + "2"));
       assertThat(targets.logins().offersFor(HOST)).isEmpty();
 
       targets.operations().change(allow(HOST));
       assertThat(targets.logins().offersFor(HOST))
           .containsExactly(
-              new TargetDirectory.Offer(
+              new IscsiTargetLookup.Offer(
                   DISKS,
                   1,
-                  List.of(new TargetDirectory.PortalAddress("10.0.0.7:3260", 1)),
+                  List.of(new IscsiTargetLookup.PortalAddress("10.0.0.7:3260", 1)),
                   Optional.empty()));
       assertThat(targets.logins().offersFor(HOST + "2")).isEmpty();
       assertThat(targets.logins().offersFor("nonsense")).isEmpty();
 
-      targets.operations().change(allow(TargetChange.ANY));
+      targets.operations().change(allow(TargetChangeRequest.ANY));
       assertThat(targets.logins().offersFor(HOST + "2")).hasSize(1);
     }
   }
@@ -44,7 +44,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   @Test
   void aWildcardPortalIsAdvertisedAtTheAddressTheInitiatorUsed() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(allow(HOST));
       targets.servedAt(
           List.of(
@@ -53,7 +53,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
               new Endpoint.Tcp("fd00::7", 3262)));
 
       assertThat(targets.logins().offersFor(HOST).getFirst().portals())
-          .extracting(TargetDirectory.PortalAddress::address)
+          .extracting(IscsiTargetLookup.PortalAddress::address)
           .containsExactly(":3260", ":3261", "[fd00::7]:3262");
     }
   }
@@ -65,8 +65,10 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
     var proof = Optional.of(new TargetRecord.Proof("u", file.toString()));
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
-      targets.operations().change(new TargetChange.Allow(DISKS, HOST, proof, Optional.empty()));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
+      targets
+          .operations()
+          .change(new TargetChangeRequest.Allow(DISKS, HOST, proof, Optional.empty()));
       assertThat(secret(targets)).isEqualTo("the first secret");
       Files.writeString(file, "the second secret");
       assertThat(secret(targets)).isEqualTo("the second secret");
@@ -90,7 +92,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
   @Test
   void aRefusedLoginIsReportedWithTheCommandThatAllowsIt() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.logins().refused(HOST, "10.0.0.9:1234", "no target is offered to it");
       assertThat(told.all)
           .singleElement()
@@ -131,7 +133,7 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
     try (var node = new NodeTargetManager("n1", arrays, told, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
       node.begin(Optional.empty(), records, lease::get);
-      node.operations().change(new TargetChange.Create(DISKS));
+      node.operations().change(new TargetChangeRequest.Create(DISKS));
       assertThat(node.logins().outage()).isEmpty();
 
       lease.set(false);

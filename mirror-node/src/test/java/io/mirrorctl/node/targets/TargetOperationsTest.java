@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.scsi.Nexus;
@@ -19,17 +19,17 @@ import org.junit.jupiter.api.Test;
 /** Tests operator commands while initiators are connected and disks fail. */
 class TargetOperationsTest extends SingleNodeFixture {
 
-  private static TargetChange.Map atomic() {
-    return TargetChange.Map.builder(DISKS, "vol").atomic(true).build();
+  private static TargetChangeRequest.Map atomic() {
+    return TargetChangeRequest.Map.builder(DISKS, "vol").atomic(true).build();
   }
 
   @Test
   void othersCanWriteAgainThoughTheEndOfTheArrayCannotBeGivenBack() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(atomic());
       arrays.endFails = true;
-      assertThatThrownBy(() -> targets.operations().change(new TargetChange.Unmap(DISKS, 0)))
+      assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0)))
           .hasMessageContaining("cannot be written");
       assertThat(arrays.claimed).isEmpty();
     }
@@ -38,7 +38,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   @Test
   void anArrayWhoseRecordCannotBeWrittenKeepsItsSize() throws IOException {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       Path inTheWay = directory.resolve("targets").resolve(ARRAY + ".lun").resolve("directory");
       Files.createDirectories(inTheWay);
       assertThatThrownBy(() -> targets.operations().change(atomic()))
@@ -52,14 +52,14 @@ class TargetOperationsTest extends SingleNodeFixture {
   void anArrayHasAtomicWritesAsLongAsItIsSuchALun() throws IOException {
     Path file = directory.resolve("targets").resolve(DISKS + ".target");
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(atomic());
       assertThat(arrays.atomic).containsExactly(ARRAY);
       assertThat(Files.readString(file)).contains("\"atomic\":true");
     }
     try (NodeTargetManager targets = open()) {
       assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isTrue();
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
       assertThat(arrays.atomic).isEmpty();
 
       targets.operations().change(map());
@@ -75,7 +75,7 @@ class TargetOperationsTest extends SingleNodeFixture {
   void onlyTheDeniedInitiatorLosesItsSessions() throws Exception {
     var ended = new AtomicInteger();
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(allow(HOST));
       targets.operations().change(allow(HOST + "2"));
       var first = new AtomicReference<Nexus>();
@@ -90,35 +90,35 @@ class TargetOperationsTest extends SingleNodeFixture {
       Nexus _ = connect(targets, HOST + "2", () -> ended.addAndGet(100));
       assertThat(targets.known().list().getFirst().sessions()).hasSize(2);
 
-      targets.operations().change(new TargetChange.Deny(DISKS, HOST));
+      targets.operations().change(new TargetChangeRequest.Deny(DISKS, HOST));
       assertThat(ended).hasValue(1);
       assertThat(targets.known().list().getFirst().sessions())
           .as("over when the change is answered")
           .singleElement()
           .returns(HOST + "2", TargetStatus.Session::initiator);
       assertThatThrownBy(() -> connect(targets, HOST, () -> {}))
-          .isInstanceOf(TargetDirectory.Unavailable.class);
+          .isInstanceOf(IscsiTargetLookup.Unavailable.class);
     }
   }
 
   @Test
   void aTargetInUseIsNotDeleted() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
       Nexus nexus = connect(targets, HOST, () -> {});
       TargetRegistry.Use use = targets.known().use(ARRAY).orElseThrow();
       assertThat(use).hasToString("LUN 0 of " + DISKS);
       assertThat(use.initiators()).containsExactly(HOST);
-      assertThatThrownBy(() -> targets.operations().change(new TargetChange.Delete(DISKS)))
+      assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Delete(DISKS)))
           .isInstanceOfSatisfying(
               CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))
           .hasMessageContaining(HOST);
 
       nexus.close();
       assertThat(arrays.claimed).containsExactly(ARRAY);
-      targets.operations().change(new TargetChange.Delete(DISKS));
+      targets.operations().change(new TargetChangeRequest.Delete(DISKS));
       assertThat(arrays.closed).containsExactly(ARRAY);
       assertThat(arrays.claimed).isEmpty();
       assertThat(targets.known().use(ARRAY)).isEmpty();
@@ -130,12 +130,12 @@ class TargetOperationsTest extends SingleNodeFixture {
     for (String stuck : List.of("a", "b", "c")) {
       arrays.claimed.clear();
       try (NodeTargetManager targets = open()) {
-        targets.operations().change(new TargetChange.Create(DISKS));
+        targets.operations().change(new TargetChangeRequest.Create(DISKS));
         for (String array : List.of("a", "b", "c")) {
           targets.operations().change(map(array));
         }
         arrays.stuck = Optional.of(stuck);
-        assertThatThrownBy(() -> targets.operations().change(new TargetChange.Delete(DISKS)))
+        assertThatThrownBy(() -> targets.operations().change(new TargetChangeRequest.Delete(DISKS)))
             .hasMessageContaining("a disk still has a request");
         arrays.stuck = Optional.empty();
         assertThat(targets.known().list()).isEmpty();
@@ -147,14 +147,14 @@ class TargetOperationsTest extends SingleNodeFixture {
   @Test
   void aNumberIsNotReusedWhileAHostMayStillUseItForTheOldArray() throws Exception {
     try (NodeTargetManager targets = open()) {
-      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
       targets.operations().change(allow(HOST));
       Nexus host = connect(targets, HOST, () -> {});
-      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 0));
 
       assertThat(targets.operations().change(map("other"))).contains("other is LUN 1");
-      targets.operations().change(new TargetChange.Unmap(DISKS, 1));
+      targets.operations().change(new TargetChangeRequest.Unmap(DISKS, 1));
       assertThatThrownBy(() -> targets.operations().change(map("other").at(0)))
           .isInstanceOf(CommandException.class)
           .hasMessageContaining(HOST)

@@ -11,8 +11,8 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
@@ -98,10 +98,10 @@ final class ClientHandshake {
     }
     if (known) {
       // Disk servers of earlier releases do not support this option.
-      endsSessions = server.ask(Nbd.OPT_SESSION, session.toBytes()).isAck();
+      endsSessions = server.ask(NbdProtocolConstants.OPT_SESSION, session.toBytes()).isAck();
     }
     OptionalInt context = structured ? allocationContext() : OptionalInt.empty();
-    NegotiatedExport export = requestExport(Nbd.OPT_GO, structured, context);
+    NegotiatedExport export = requestExport(NbdProtocolConstants.OPT_GO, structured, context);
     if (server.hasMore()) {
       throw new ProtocolViolation("replies were sent before any request");
     }
@@ -123,7 +123,7 @@ final class ClientHandshake {
       server.abort();
       return Optional.empty();
     }
-    return Optional.of(requestExport(Nbd.OPT_GO, structured, OptionalInt.empty()));
+    return Optional.of(requestExport(NbdProtocolConstants.OPT_GO, structured, OptionalInt.empty()));
   }
 
   /**
@@ -134,13 +134,13 @@ final class ClientHandshake {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
         server.ask(
-            Nbd.OPT_HOST_REPORT,
+            NbdProtocolConstants.OPT_HOST_REPORT,
             ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
-    if (reply.type() != Nbd.REP_HOST_REPORT) {
+    if (reply.type() != NbdProtocolConstants.REP_HOST_REPORT) {
       return "";
     }
     String report = UTF_8.decode(reply.data()).toString();
-    return server.reply(Nbd.OPT_HOST_REPORT).isAck() ? report : "";
+    return server.reply(NbdProtocolConstants.OPT_HOST_REPORT).isAck() ? report : "";
   }
 
   /**
@@ -151,17 +151,17 @@ final class ClientHandshake {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
         server.ask(
-            Nbd.OPT_CHECK_PATH,
+            NbdProtocolConstants.OPT_CHECK_PATH,
             ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
     Optional<String> fault = Optional.empty();
-    if (reply.type() == Nbd.REP_PATH_FAULT) {
+    if (reply.type() == NbdProtocolConstants.REP_PATH_FAULT) {
       fault =
           Optional.of(CharMatcher.javaIsoControl().replaceFrom(UTF_8.decode(reply.data()), '?'));
-      reply = server.reply(Nbd.OPT_CHECK_PATH);
+      reply = server.reply(NbdProtocolConstants.OPT_CHECK_PATH);
     }
     server.abort();
     if (!reply.isAck()) {
-      throw reply.type() == Nbd.REP_ERR_UNSUP
+      throw reply.type() == NbdProtocolConstants.REP_ERR_UNSUP
           ? unsupported("the server does not check its path")
           : refused(reply);
     }
@@ -170,7 +170,8 @@ final class ClientHandshake {
 
   /** Queries the current properties of the export, and disconnects. */
   NegotiatedExport describe() throws IOException {
-    NegotiatedExport export = requestExport(Nbd.OPT_INFO, false, OptionalInt.empty());
+    NegotiatedExport export =
+        requestExport(NbdProtocolConstants.OPT_INFO, false, OptionalInt.empty());
     server.abort();
     return export;
   }
@@ -204,7 +205,9 @@ final class ClientHandshake {
     if (!identify(node).equals(Optional.of(lost.storage()))) {
       throw new DeviceException(IoFailure.OTHER, "the lost session belonged to another server");
     }
-    Reply reply = server.ask(Nbd.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
+    Reply reply =
+        server.ask(
+            NbdProtocolConstants.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
     if (!reply.isAck()) {
       throw new DeviceException(
           IoFailure.OTHER, "the server did not terminate the session" + reply.text());
@@ -218,13 +221,16 @@ final class ClientHandshake {
    */
   private void claim(DiskClientIdentity.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;
-    known = server.ask(Nbd.OPT_CLAIM, client(self.id(), writes, self.name())).isAck();
+    known =
+        server.ask(NbdProtocolConstants.OPT_CLAIM, client(self.id(), writes, self.name())).isAck();
   }
 
   /** Identifies a client that wants to attach the array exclusively. */
   private void attach(DiskClientIdentity.Attached self) throws IOException {
     Reply reply =
-        server.ask(Nbd.OPT_ATTACH, client(self.id(), self.returns() ? 2 : 1, self.name()));
+        server.ask(
+            NbdProtocolConstants.OPT_ATTACH,
+            client(self.id(), self.returns() ? 2 : 1, self.name()));
     if (!reply.isAck()) {
       throw unsupported(
           "the server is not a node of this release, so it cannot keep other hosts from"
@@ -239,8 +245,9 @@ final class ClientHandshake {
    */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
     server.extendTo(deadline);
-    Reply reply = server.ask(Nbd.OPT_POLL_SHUTDOWN, ShutdownVoteCodec.encode(vote));
-    if (reply.type() != Nbd.REP_ERR_SHUTDOWN && !reply.isAck()) {
+    Reply reply =
+        server.ask(NbdProtocolConstants.OPT_POLL_SHUTDOWN, ShutdownVoteCodec.encode(vote));
+    if (reply.type() != NbdProtocolConstants.REP_ERR_SHUTDOWN && !reply.isAck()) {
       throw unsupported("the server does not announce shutdowns");
     }
     return reply.isError();
@@ -262,32 +269,33 @@ final class ClientHandshake {
    * identify its clients.
    */
   private Optional<UUID> identify(NodeIdentity node) throws IOException {
-    Reply reply = server.ask(Nbd.OPT_IDENTIFY, bytes(List.of(node)));
+    Reply reply = server.ask(NbdProtocolConstants.OPT_IDENTIFY, bytes(List.of(node)));
 
-    if (reply.type() == Nbd.REP_ERR_POLICY) {
+    if (reply.type() == NbdProtocolConstants.REP_ERR_POLICY) {
       throw new DeviceException(
           IoFailure.GONE, "the server does not serve %s%s".formatted(node, reply.text()));
     }
-    if (reply.type() == Nbd.REP_ERR_PLATFORM) {
+    if (reply.type() == NbdProtocolConstants.REP_ERR_PLATFORM) {
       throw new DeviceException(
           IoFailure.GONE, "the server cannot serve %s yet%s".formatted(node, reply.text()));
     }
     if (reply.isError()) {
       return Optional.empty();
     }
-    if (reply.type() != Nbd.REP_STORAGE || reply.data().remaining() != 2 * Long.BYTES) {
+    if (reply.type() != NbdProtocolConstants.REP_STORAGE
+        || reply.data().remaining() != 2 * Long.BYTES) {
       throw new ProtocolViolation("an invalid reply to the client's identification");
     }
     ByteBuffer id = reply.data();
-    server.reply(Nbd.OPT_IDENTIFY).mustBeAck();
+    server.reply(NbdProtocolConstants.OPT_IDENTIFY).mustBeAck();
     return Optional.of(new UUID(id.getLong(), id.getLong()));
   }
 
   private void fence(List<NodeIdentity> victims) throws IOException {
-    Reply reply = server.ask(Nbd.OPT_FENCE, bytes(victims));
+    Reply reply = server.ask(NbdProtocolConstants.OPT_FENCE, bytes(victims));
     if (!reply.isAck()) {
       throw new DeviceException(
-          reply.type() == Nbd.REP_ERR_POLICY ? IoFailure.BUSY : IoFailure.OTHER,
+          reply.type() == NbdProtocolConstants.REP_ERR_POLICY ? IoFailure.BUSY : IoFailure.OTHER,
           "the server has not fenced %s%s"
               .formatted(
                   victims.size() == 1 ? victims.getFirst() : victims.size() + " nodes",
@@ -303,7 +311,7 @@ final class ClientHandshake {
 
   private boolean structuredReplies() throws IOException {
     try {
-      return server.ask(Nbd.OPT_STRUCTURED_REPLY).isAck();
+      return server.ask(NbdProtocolConstants.OPT_STRUCTURED_REPLY).isAck();
     } catch (EOFException | SocketException | SSLException e) {
       if (!uri.tls()) {
         throw e;
@@ -323,18 +331,18 @@ final class ClientHandshake {
 
   private OptionalInt allocationContext() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
-    byte[] context = Nbd.CONTEXT_BASE_ALLOCATION.getBytes(UTF_8);
+    byte[] context = NbdProtocolConstants.CONTEXT_BASE_ALLOCATION.getBytes(UTF_8);
     ByteBuffer request = ByteBuffer.allocate(4 + export.length + 4 + 4 + context.length);
     request.putInt(export.length).put(export).putInt(1).putInt(context.length).put(context);
-    server.sendOption(Nbd.OPT_SET_META_CONTEXT, request.array());
+    server.sendOption(NbdProtocolConstants.OPT_SET_META_CONTEXT, request.array());
     OptionalInt id = OptionalInt.empty();
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
-      Reply reply = server.reply(Nbd.OPT_SET_META_CONTEXT);
+      Reply reply = server.reply(NbdProtocolConstants.OPT_SET_META_CONTEXT);
       if (reply.isError()) {
         // If the error concerns the export, the request for the export will report it more clearly.
         return OptionalInt.empty();
       }
-      if (reply.type() != Nbd.REP_META_CONTEXT) {
+      if (reply.type() != NbdProtocolConstants.REP_META_CONTEXT) {
         reply.mustBeAck();
         return id;
       }
@@ -343,7 +351,7 @@ final class ClientHandshake {
       }
       id = OptionalInt.of(reply.data().getInt());
       String name = UTF_8.decode(reply.data()).toString();
-      if (!name.equals(Nbd.CONTEXT_BASE_ALLOCATION)) {
+      if (!name.equals(NbdProtocolConstants.CONTEXT_BASE_ALLOCATION)) {
         throw new ProtocolViolation(
             "a metadata context that was not requested: " + printable(name));
       }
@@ -363,15 +371,17 @@ final class ClientHandshake {
     request.putInt(export.length).put(export);
     request
         .putShort((short) 2)
-        .putShort((short) Nbd.INFO_BLOCK_SIZE)
-        .putShort((short) Nbd.INFO_DESCRIPTION);
+        .putShort((short) NbdProtocolConstants.INFO_BLOCK_SIZE)
+        .putShort((short) NbdProtocolConstants.INFO_DESCRIPTION);
     server.sendOption(option, request.array());
     Optional<ByteBuffer> sizeAndFlags = Optional.empty();
     BlockSizes sizes = NegotiatedExport.DEFAULT_SIZES;
     String description = "";
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
       Reply reply = server.reply(option);
-      if (reply.type() == Nbd.REP_ERR_UNSUP && option == Nbd.OPT_GO && sizeAndFlags.isEmpty()) {
+      if (reply.type() == NbdProtocolConstants.REP_ERR_UNSUP
+          && option == NbdProtocolConstants.OPT_GO
+          && sizeAndFlags.isEmpty()) {
         return export(
             server.exportName(uri.export()),
             NegotiatedExport.DEFAULT_SIZES,
@@ -382,7 +392,7 @@ final class ClientHandshake {
       if (reply.isError()) {
         throw refused(reply);
       }
-      if (reply.type() != Nbd.REP_INFO) {
+      if (reply.type() != NbdProtocolConstants.REP_INFO) {
         reply.mustBeAck();
         if (sizeAndFlags.isEmpty()) {
           throw new ProtocolViolation("the export was granted without stating its size");
@@ -393,19 +403,19 @@ final class ClientHandshake {
       int type = info.remaining() < 2 ? -1 : info.getShort() & 0xffff;
       int expected =
           switch (type) {
-            case Nbd.INFO_EXPORT -> 10;
-            case Nbd.INFO_BLOCK_SIZE -> 12;
+            case NbdProtocolConstants.INFO_EXPORT -> 10;
+            case NbdProtocolConstants.INFO_BLOCK_SIZE -> 12;
             case -1 -> -1;
             default -> info.remaining();
           };
       if (info.remaining() != expected) {
         throw new ProtocolViolation("export information with an invalid length");
       }
-      if (type == Nbd.INFO_EXPORT) {
+      if (type == NbdProtocolConstants.INFO_EXPORT) {
         sizeAndFlags = Optional.of(info);
-      } else if (type == Nbd.INFO_BLOCK_SIZE) {
+      } else if (type == NbdProtocolConstants.INFO_BLOCK_SIZE) {
         sizes = NegotiatedExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
-      } else if (type == Nbd.INFO_DESCRIPTION) {
+      } else if (type == NbdProtocolConstants.INFO_DESCRIPTION) {
         description = UTF_8.decode(info).toString();
       }
     }
@@ -420,7 +430,7 @@ final class ClientHandshake {
       String description) {
     long size = sizeAndFlags.getLong();
     int flags = sizeAndFlags.getShort() & 0xffff;
-    int known = (flags & Nbd.FLAG_HAS_FLAGS) == 0 ? 0 : flags;
+    int known = (flags & NbdProtocolConstants.FLAG_HAS_FLAGS) == 0 ? 0 : flags;
     return new NegotiatedExport(
         size, known, sizes, structured, context, description, storage, endsSessions);
   }
@@ -428,20 +438,21 @@ final class ClientHandshake {
   private IOException refused(Reply reply) {
     String export = "export \"" + uri.export() + "\"";
     return switch (reply.type()) {
-      case Nbd.REP_ERR_UNKNOWN ->
+      case NbdProtocolConstants.REP_ERR_UNKNOWN ->
           new DeviceException(IoFailure.GONE, "the server has no " + export + reply.text());
 
-      case Nbd.REP_ERR_POLICY ->
+      case NbdProtocolConstants.REP_ERR_POLICY ->
           new DeviceException(
               known ? IoFailure.BUSY : IoFailure.READ_ONLY,
               "the server denies access to " + export + reply.text());
-      case Nbd.REP_ERR_SHUTDOWN ->
+      case NbdProtocolConstants.REP_ERR_SHUTDOWN ->
           new DeviceException(IoFailure.GONE, "the server is shutting down" + reply.text());
       default ->
           new DeviceException(
               IoFailure.OTHER,
               "the server refuses %s with error %d%s"
-                  .formatted(export, reply.type() & ~Nbd.REP_FLAG_ERROR, reply.text()));
+                  .formatted(
+                      export, reply.type() & ~NbdProtocolConstants.REP_FLAG_ERROR, reply.text()));
     };
   }
 

@@ -4,11 +4,11 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.PendingFences;
+import io.mirrorctl.core.block.UndeliveredNodeFenceRequests;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.client.NbdRequest.Failure;
@@ -39,7 +39,7 @@ final class ClientSession {
   private final NegotiatedExport export;
   private final Map<Integer, Long> refused;
   private final Optional<SessionId> id;
-  private final List<ClientConnection> connections = new ArrayList<>();
+  private final List<NbdClientConnection> connections = new ArrayList<>();
 
   @GuardedBy("this")
   private int running;
@@ -68,7 +68,7 @@ final class ClientSession {
       NbdClientConfig config,
       DiskClientIdentity self,
       UnflushedWrites unflushed,
-      PendingFences owed,
+      UndeliveredNodeFenceRequests owed,
       Supplier<SessionId> sessions,
       Env env) {
 
@@ -78,7 +78,7 @@ final class ClientSession {
           config,
           self,
           new UnflushedWrites(),
-          new PendingFences(),
+          new UndeliveredNodeFenceRequests(),
           SessionId.ofNewDevice(env),
           env);
     }
@@ -131,7 +131,7 @@ final class ClientSession {
       if (whyNot.isPresent()) {
         throw new IncompatibleException(whyNot.get());
       }
-      if (export.has(Nbd.FLAG_CAN_MULTI_CONN)) {
+      if (export.has(NbdProtocolConstants.FLAG_CAN_MULTI_CONN)) {
         addConnections(setup, export, id, owed, deadline, sockets);
       }
       var session =
@@ -231,15 +231,15 @@ final class ClientSession {
 
   private synchronized void start(Setup setup, List<ClientSocket> sockets) {
     for (ClientSocket socket : sockets) {
-      connections.add(new ClientConnection(socket, export, setup, this::ended));
+      connections.add(new NbdClientConnection(socket, export, setup, this::ended));
     }
-    for (ClientConnection connection : connections) {
+    for (NbdClientConnection connection : connections) {
       running++;
       setup.env().io().execute(connection::run);
     }
   }
 
-  private synchronized void ended(ClientConnection connection) {
+  private synchronized void ended(NbdClientConnection connection) {
     running--;
     if (reason == null) {
       reason = connection.reason();
@@ -267,7 +267,7 @@ final class ClientSession {
     verifying = true;
     long usual = setup.config().requestTimeout().toMillis();
     setRequestTimeout(Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, usual)));
-    for (ClientConnection connection : connections) {
+    for (NbdClientConnection connection : connections) {
       admission.check(new DiskProbe(setup.uri().toString(), export, connection));
     }
     setRequestTimeout(setup.config().requestTimeout());
@@ -303,16 +303,16 @@ final class ClientSession {
     return leastLoaded().submit(request);
   }
 
-  /** See {@link ClientConnection#submit(NbdRequest, Batch, Consumer)}. */
+  /** See {@link NbdClientConnection#submit(NbdRequest, Batch, Consumer)}. */
   boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
     return leastLoaded().submit(request, with, otherwise);
   }
 
-  private ClientConnection leastLoaded() {
-    ClientConnection chosen = connections.getFirst();
+  private NbdClientConnection leastLoaded() {
+    NbdClientConnection chosen = connections.getFirst();
     if (connections.size() > 1) {
       int least = Integer.MAX_VALUE;
-      for (ClientConnection connection : connections) {
+      for (NbdClientConnection connection : connections) {
         int load = connection.load();
         if (load < least) {
           least = load;
@@ -360,12 +360,12 @@ final class ClientSession {
 
   /** Returns whether the server has replied to at least one request. */
   boolean answeredAny() {
-    return connections.stream().anyMatch(ClientConnection::answeredAny);
+    return connections.stream().anyMatch(NbdClientConnection::answeredAny);
   }
 
-  /** See {@link ClientConnection#timeLeft}. */
+  /** See {@link NbdClientConnection#timeLeft}. */
   Duration timeLeft() {
-    return Collections.max(connections.stream().map(ClientConnection::timeLeft).toList());
+    return Collections.max(connections.stream().map(NbdClientConnection::timeLeft).toList());
   }
 
   /** Returns the unanswered requests, once the session has ended. */

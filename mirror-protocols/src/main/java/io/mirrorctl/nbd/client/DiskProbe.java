@@ -20,9 +20,9 @@ import java.util.Set;
 final class DiskProbe implements BlockDevice {
   private final String name;
   private final NegotiatedExport export;
-  private final ClientConnection connection;
+  private final NbdClientConnection connection;
 
-  DiskProbe(String name, NegotiatedExport export, ClientConnection connection) {
+  DiskProbe(String name, NegotiatedExport export, NbdClientConnection connection) {
     this.name = name;
     this.export = export;
     this.connection = connection;

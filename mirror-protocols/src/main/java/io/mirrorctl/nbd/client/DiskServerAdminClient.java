@@ -1,11 +1,11 @@
 package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FencingDevice;
-import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.FenceableDevice;
+import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.nbd.NodeIdentity;
 import java.io.IOException;
@@ -23,7 +23,7 @@ import java.util.Optional;
  *
  * <p>Threading: thread-safe.
  */
-final class DiskServerAdminClient implements LostSessionRecovery {
+final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private static final Duration CUT_TIMEOUT = Duration.ofSeconds(2);
 
   /** The timeout for connecting to a server that has just responded to another node. */
@@ -45,7 +45,7 @@ final class DiskServerAdminClient implements LostSessionRecovery {
     this.self = self;
   }
 
-  /** Fences dead nodes on the disk server; see {@link FencingDevice#fence}. */
+  /** Fences dead nodes on the disk server; see {@link FenceableDevice#fence}. */
   Fence fence(Map<Integer, Long> nodes) throws IOException {
     List<NodeIdentity> victims = self.peers(nodes);
     setup.owed().add(nodes);
@@ -73,7 +73,7 @@ final class DiskServerAdminClient implements LostSessionRecovery {
 
   /**
    * Ensures that dead nodes are fenced before the next request is sent; see {@link
-   * FencingDevice#fenceFirst}.
+   * FenceableDevice#fenceFirst}.
    */
   void fenceFirst(Map<Integer, Long> nodes) {
     if (setup.owed().addNew(nodes)) {

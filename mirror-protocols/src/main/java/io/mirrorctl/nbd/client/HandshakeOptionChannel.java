@@ -5,8 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.base.Throwables;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ProtocolViolation;
@@ -53,29 +53,31 @@ final class HandshakeOptionChannel {
     need(16, "greeting");
     long magic = in.getLong();
     long style = in.getLong();
-    if (magic != Nbd.INIT_MAGIC) {
+    if (magic != NbdProtocolConstants.INIT_MAGIC) {
       throw new ProtocolViolation(
           "the greeting does not begin with NBDMAGIC; is this an NBD server?");
     }
-    if (style == Nbd.OLDSTYLE_MAGIC) {
+    if (style == NbdProtocolConstants.OLDSTYLE_MAGIC) {
       throw unsupported("the server speaks the oldstyle protocol, which cannot name exports");
     }
-    if (style != Nbd.OPTION_MAGIC) {
+    if (style != NbdProtocolConstants.OPTION_MAGIC) {
       throw new ProtocolViolation("unknown style 0x%016x".formatted(style));
     }
     need(2, "greeting");
     int flags = in.getShort();
-    if ((flags & Nbd.FLAG_FIXED_NEWSTYLE) == 0) {
+    if ((flags & NbdProtocolConstants.FLAG_FIXED_NEWSTYLE) == 0) {
       throw unsupported("the server speaks newstyle without \"fixed\", which is too old");
     }
-    noZeroes = (flags & Nbd.FLAG_NO_ZEROES) != 0;
-    int answer = Nbd.FLAG_C_FIXED_NEWSTYLE | (noZeroes ? Nbd.FLAG_C_NO_ZEROES : 0);
+    noZeroes = (flags & NbdProtocolConstants.FLAG_NO_ZEROES) != 0;
+    int answer =
+        NbdProtocolConstants.FLAG_C_FIXED_NEWSTYLE
+            | (noZeroes ? NbdProtocolConstants.FLAG_C_NO_ZEROES : 0);
     send(ByteBuffer.allocate(4).putInt(answer));
   }
 
   /** Starts TLS, after which all data is encrypted. */
   void startTls(NbdClientTls tls, NbdUri uri) throws IOException {
-    Reply reply = ask(Nbd.OPT_STARTTLS);
+    Reply reply = ask(NbdProtocolConstants.OPT_STARTTLS);
     if (!reply.isAck()) {
       throw unsupported("the server does not support TLS" + reply.text());
     }
@@ -107,7 +109,7 @@ final class HandshakeOptionChannel {
    * flags.
    */
   ByteBuffer exportName(String name) throws IOException {
-    sendOption(Nbd.OPT_EXPORT_NAME, name.getBytes(UTF_8));
+    sendOption(NbdProtocolConstants.OPT_EXPORT_NAME, name.getBytes(UTF_8));
     try {
       need(10, "answer to EXPORT_NAME");
     } catch (EOFException e) {
@@ -119,15 +121,15 @@ final class HandshakeOptionChannel {
     }
     ByteBuffer sizeAndFlags = ByteBuffer.allocate(10).putLong(in.getLong()).putShort(in.getShort());
     if (!noZeroes) {
-      need(Nbd.EXPORT_NAME_PADDING, "answer to EXPORT_NAME");
-      in.position(in.position() + Nbd.EXPORT_NAME_PADDING);
+      need(NbdProtocolConstants.EXPORT_NAME_PADDING, "answer to EXPORT_NAME");
+      in.position(in.position() + NbdProtocolConstants.EXPORT_NAME_PADDING);
     }
     return sizeAndFlags.flip();
   }
 
   /** Notifies the server that this client disconnects without selecting an export. */
   void abort() throws IOException {
-    sendOption(Nbd.OPT_ABORT, new byte[0]);
+    sendOption(NbdProtocolConstants.OPT_ABORT, new byte[0]);
   }
 
   /** Returns whether the server has sent data that has not been consumed yet. */
@@ -136,8 +138,12 @@ final class HandshakeOptionChannel {
   }
 
   void sendOption(int option, byte[] data) throws IOException {
-    ByteBuffer out = ByteBuffer.allocate(Nbd.OPTION_HEADER_BYTES + data.length);
-    send(out.putLong(Nbd.OPTION_MAGIC).putInt(option).putInt(data.length).put(data));
+    ByteBuffer out = ByteBuffer.allocate(NbdProtocolConstants.OPTION_HEADER_BYTES + data.length);
+    send(
+        out.putLong(NbdProtocolConstants.OPTION_MAGIC)
+            .putInt(option)
+            .putInt(data.length)
+            .put(data));
   }
 
   private void send(ByteBuffer filled) throws IOException {
@@ -154,12 +160,12 @@ final class HandshakeOptionChannel {
    */
   Reply reply(int option) throws IOException {
     String during = "answer to option " + option;
-    need(Nbd.OPTION_REPLY_HEADER_BYTES, during);
+    need(NbdProtocolConstants.OPTION_REPLY_HEADER_BYTES, during);
     long magic = in.getLong();
     int about = in.getInt();
     int type = in.getInt();
     int length = in.getInt();
-    if (magic != Nbd.OPTION_REPLY_MAGIC || about != option) {
+    if (magic != NbdProtocolConstants.OPTION_REPLY_MAGIC || about != option) {
       throw new ProtocolViolation("the %s has an invalid header".formatted(during));
     }
     if (length < 0 || length > MAX_REPLY) {
@@ -169,7 +175,8 @@ final class HandshakeOptionChannel {
     need(length, during);
     byte[] data = new byte[length];
     in.get(data);
-    if (type == Nbd.REP_ERR_TLS_REQD && option != Nbd.OPT_STARTTLS) {
+    if (type == NbdProtocolConstants.REP_ERR_TLS_REQD
+        && option != NbdProtocolConstants.OPT_STARTTLS) {
       throw unsupported("the server requires TLS; write nbds:// instead of nbd://");
     }
     return new Reply(type, ByteBuffer.wrap(data));
@@ -212,7 +219,7 @@ final class HandshakeOptionChannel {
   record Reply(int type, ByteBuffer data) {
 
     boolean isError() {
-      return (type & Nbd.REP_FLAG_ERROR) != 0;
+      return (type & NbdProtocolConstants.REP_FLAG_ERROR) != 0;
     }
 
     /** Returns true if the server acknowledged the option, or false if it replied with an error. */
@@ -224,7 +231,7 @@ final class HandshakeOptionChannel {
     }
 
     void mustBeAck() throws ProtocolViolation {
-      if (type != Nbd.REP_ACK) {
+      if (type != NbdProtocolConstants.REP_ACK) {
         throw new ProtocolViolation("unexpected option reply %d".formatted(type));
       }
     }
@@ -278,7 +285,7 @@ final class HandshakeOptionChannel {
     Optional<String> expected = uri.tlsHostname().or(() -> dialled);
     SSLEngine engine =
         expected.isPresent()
-            ? context.createSSLEngine(expected.get(), Nbd.PORT)
+            ? context.createSSLEngine(expected.get(), NbdProtocolConstants.PORT)
             : context.createSSLEngine();
     engine.setUseClientMode(true);
     var parameters = engine.getSSLParameters();

@@ -6,20 +6,20 @@ import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
-import io.mirrorctl.core.block.FencingDevice;
-import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.FenceableDevice;
+import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.HostHealthSource;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.DiskServerHealthSource;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -55,7 +55,8 @@ import org.jspecify.annotations.Nullable;
  * <p>Discards and writes of zeroes may have any length. Long requests are split into parts, and an
  * error may leave only some of the parts done.
  */
-public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, FencingDevice {
+public final class NbdDevice
+    implements DiskServerHealthSource, VolatileCacheDevice, FenceableDevice {
   /**
    * The maximum length of a block status request. The reply may cover only part of the range in any
    * case.
@@ -72,11 +73,12 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(ZERO_BYTES).asReadOnlyBuffer();
 
   private final String name;
-  private final ServerPathCheck pathCheck;
+  private final ServerDiskPathStabilityCheck pathCheck;
   private final ReconnectingServerLink link;
   private final NegotiatedExport export;
   private final ClientSession.Setup setup;
-  private final AtomicReference<@Nullable ShutdownPoller> poller = new AtomicReference<>();
+  private final AtomicReference<@Nullable DiskServerShutdownPoller> poller =
+      new AtomicReference<>();
 
   /** Present if this client is a node and its server identifies nodes. */
   private final Optional<DiskServerAdminClient> calls;
@@ -89,7 +91,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
 
   private NbdDevice(ClientSession.Setup setup, ReconnectingServerLink link) {
     this.name = setup.uri().toString();
-    this.pathCheck = new ServerPathCheck(setup, link);
+    this.pathCheck = new ServerDiskPathStabilityCheck(setup, link);
     this.link = link;
     this.setup = setup;
     this.export = link.export();
@@ -129,7 +131,11 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
    *     IoFailure#NOT_SUPPORTED} if the node's release does not guarantee exclusive attachment
    */
   public static NbdDevice attach(
-      NbdUri uri, NbdClientConfig config, AttachLock.Client client, boolean returns, Env env)
+      NbdUri uri,
+      NbdClientConfig config,
+      ExclusiveClientAttachLock.Client client,
+      boolean returns,
+      Env env)
       throws IOException {
     var self = new DiskClientIdentity.Attached(client.id(), returns, client.name());
     return connect(ClientSession.Setup.of(uri, config, self, env));
@@ -222,7 +228,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
   }
 
   @Override
-  public Optional<LostSessionRecovery> sessions() {
+  public Optional<DiskServerSessionRecovery> sessions() {
     return calls.map(sessions -> sessions);
   }
 
@@ -234,14 +240,14 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
   @Override
   public void onShutdown(ShutdownListener listener) {
     if (export.endsSessions()) { // Other NBD servers may accept only one connection.
-      var next = new ShutdownPoller(setup, link, listener);
+      var next = new DiskServerShutdownPoller(setup, link, listener);
       replacePoller(next);
       next.start();
     }
   }
 
-  private void replacePoller(@Nullable ShutdownPoller next) {
-    ShutdownPoller previous = poller.getAndSet(next);
+  private void replacePoller(@Nullable DiskServerShutdownPoller next) {
+    DiskServerShutdownPoller previous = poller.getAndSet(next);
     if (previous != null) {
       previous.close();
     }
@@ -275,7 +281,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
 
   @Override
   public void detach() {
-    link.close(Nbd.DETACH_COOKIE);
+    link.close(NbdProtocolConstants.DETACH_COOKIE);
   }
 
   // ---- requests ----------------------------------------------------------------------------
@@ -320,7 +326,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
 
   @Override
   public void flush() throws IOException {
-    if (export.has(Nbd.FLAG_SEND_FLUSH)) {
+    if (export.has(NbdProtocolConstants.FLAG_SEND_FLUSH)) {
       run(NbdRequest.flush());
     } else {
       // Only a read-only device can be opened without flush support.
@@ -336,7 +342,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
       discardToZeroes(offset, length, options);
       return;
     }
-    if (!export.has(Nbd.FLAG_SEND_TRIM)) {
+    if (!export.has(NbdProtocolConstants.FLAG_SEND_TRIM)) {
       // A discard is only advisory, and this server does not support it.
       checkOpen();
       return;
@@ -356,7 +362,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
    */
   private void discardToZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {
-    if (!export.has(Nbd.FLAG_SEND_FAST_ZERO)) {
+    if (!export.has(NbdProtocolConstants.FLAG_SEND_FAST_ZERO)) {
       writeZeroes(offset, length, options);
       return;
     }
@@ -385,14 +391,14 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
     checkRequest("write of zeroes", offset, length, Long.MAX_VALUE);
     boolean durable = options.contains(WriteOption.DURABLE);
     boolean fastOnly = options.contains(WriteOption.FAST_ONLY);
-    if (fastOnly && !export.has(Nbd.FLAG_SEND_FAST_ZERO)) {
+    if (fastOnly && !export.has(NbdProtocolConstants.FLAG_SEND_FAST_ZERO)) {
       throw new DeviceException(
           IoFailure.NOT_SUPPORTED, name + ": the server does not support fast zeroing");
     }
-    if (export.has(Nbd.FLAG_SEND_WRITE_ZEROES)) {
+    if (export.has(NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES)) {
       int flags =
-          (options.contains(WriteOption.KEEP_ALLOCATED) ? Nbd.CMD_FLAG_NO_HOLE : 0)
-              | (fastOnly ? Nbd.CMD_FLAG_FAST_ZERO : 0);
+          (options.contains(WriteOption.KEEP_ALLOCATED) ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0)
+              | (fastOnly ? NbdProtocolConstants.CMD_FLAG_FAST_ZERO : 0);
       inParts(
           offset,
           length,
@@ -420,7 +426,7 @@ public final class NbdDevice implements HostHealthSource, VolatileCacheDevice, F
     int asked = (int) Math.min(length, MAX_STATUS_BYTES);
     NbdRequest request = NbdRequest.blockStatus(offset, asked);
     run(request);
-    return ExtentRounding.toBlocks(request.extents(), export.blockSizes().minimum());
+    return ExtentBlockAligner.toBlocks(request.extents(), export.blockSizes().minimum());
   }
 
   // ---- request helpers ---------------------------------------------------------------------

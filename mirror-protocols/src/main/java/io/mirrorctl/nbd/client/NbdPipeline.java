@@ -4,9 +4,9 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.net.ProtocolViolation;
@@ -71,7 +71,8 @@ public final class NbdPipeline implements Closeable {
 
   /** Connects a client that has attached the array before; see {@link NbdDevice#attach}. */
   public static NbdPipeline reattach(
-      NbdUri uri, NbdClientConfig config, AttachLock.Client client, Env env) throws IOException {
+      NbdUri uri, NbdClientConfig config, ExclusiveClientAttachLock.Client client, Env env)
+      throws IOException {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
     // The monotonic clock orders the sessions of all processes that act for this client.
     var session = new SessionId(client.id(), env.ticker().read());
@@ -88,7 +89,7 @@ public final class NbdPipeline implements Closeable {
       if (socket != null) {
         socket.abort();
       }
-      throw ExportProbe.connectFailure(uri, e);
+      throw NbdExportInfoQuery.connectFailure(uri, e);
     }
   }
 
@@ -118,7 +119,7 @@ public final class NbdPipeline implements Closeable {
   }
 
   public void writeZeroes(long offset, int length, boolean keepAllocated, Completion completion) {
-    int flags = keepAllocated ? Nbd.CMD_FLAG_NO_HOLE : 0;
+    int flags = keepAllocated ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0;
     queue(NbdRequest.writeZeroes(offset, length, flags, false, export), completion);
   }
 
@@ -204,7 +205,7 @@ public final class NbdPipeline implements Closeable {
   /** Notifies the node that other hosts may attach the array, and closes the connection. */
   public void detach() {
     try (socket) {
-      stream.disconnect(socket, Nbd.DETACH_COOKIE);
+      stream.disconnect(socket, NbdProtocolConstants.DETACH_COOKIE);
     } catch (IOException e) {
       // The node releases the array after a timeout instead.
     }

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeaseCheckedWrite;
 import io.mirrorctl.core.block.Transfer;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -112,10 +112,10 @@ final class NbdRequest {
   /** Creates the request for a transfer, which is notified of its completion. */
   static NbdRequest of(
       Transfer transfer, long offset, ByteBuffer buffer, NegotiatedExport export, String device) {
-    boolean fua = transfer.isDurable() && export.has(Nbd.FLAG_SEND_FUA);
+    boolean fua = transfer.isDurable() && export.has(NbdProtocolConstants.FLAG_SEND_FUA);
     return new NbdRequest(
-        transfer.isWrite() ? Nbd.CMD_WRITE : Nbd.CMD_READ,
-        fua ? Nbd.CMD_FLAG_FUA : 0,
+        transfer.isWrite() ? NbdProtocolConstants.CMD_WRITE : NbdProtocolConstants.CMD_READ,
+        fua ? NbdProtocolConstants.CMD_FLAG_FUA : 0,
         offset,
         buffer.remaining(),
         buffer.slice(),
@@ -125,15 +125,17 @@ final class NbdRequest {
   }
 
   static NbdRequest read(long offset, ByteBuffer into) {
-    return new NbdRequest(Nbd.CMD_READ, 0, offset, into.remaining(), into.slice(), false);
+    return new NbdRequest(
+        NbdProtocolConstants.CMD_READ, 0, offset, into.remaining(), into.slice(), false);
   }
 
   static NbdRequest write(long offset, ByteBuffer from, boolean durable, NegotiatedExport export) {
-    return change(Nbd.CMD_WRITE, 0, offset, from.remaining(), from.slice(), durable, export);
+    return change(
+        NbdProtocolConstants.CMD_WRITE, 0, offset, from.remaining(), from.slice(), durable, export);
   }
 
   static NbdRequest trim(long offset, int length, boolean durable, NegotiatedExport export) {
-    return change(Nbd.CMD_TRIM, 0, offset, length, null, durable, export);
+    return change(NbdProtocolConstants.CMD_TRIM, 0, offset, length, null, durable, export);
   }
 
   /**
@@ -143,7 +145,8 @@ final class NbdRequest {
    */
   static NbdRequest writeZeroes(
       long offset, int length, int flags, boolean durable, NegotiatedExport export) {
-    return change(Nbd.CMD_WRITE_ZEROES, flags, offset, length, null, durable, export);
+    return change(
+        NbdProtocolConstants.CMD_WRITE_ZEROES, flags, offset, length, null, durable, export);
   }
 
   private static NbdRequest change(
@@ -154,17 +157,17 @@ final class NbdRequest {
       ByteBuffer data,
       boolean durable,
       NegotiatedExport export) {
-    boolean fua = durable && export.has(Nbd.FLAG_SEND_FUA);
-    int allFlags = flags | (fua ? Nbd.CMD_FLAG_FUA : 0);
+    boolean fua = durable && export.has(NbdProtocolConstants.FLAG_SEND_FUA);
+    int allFlags = flags | (fua ? NbdProtocolConstants.CMD_FLAG_FUA : 0);
     return new NbdRequest(command, allFlags, offset, length, data, durable && !fua);
   }
 
   static NbdRequest flush() {
-    return new NbdRequest(Nbd.CMD_FLUSH, 0, 0, 0, null, false);
+    return new NbdRequest(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0, null, false);
   }
 
   static NbdRequest blockStatus(long offset, int length) {
-    return new NbdRequest(Nbd.CMD_BLOCK_STATUS, 0, offset, length, null, false);
+    return new NbdRequest(NbdProtocolConstants.CMD_BLOCK_STATUS, 0, offset, length, null, false);
   }
 
   // ---- sending -----------------------------------------------------------------------------
@@ -203,7 +206,7 @@ final class NbdRequest {
 
   /** Writes the request header to the buffer. */
   void putHeader(ByteBuffer out, long cookie) {
-    out.putInt(Nbd.REQUEST_MAGIC);
+    out.putInt(NbdProtocolConstants.REQUEST_MAGIC);
     out.putShort((short) (flushing ? 0 : flags));
     out.putShort((short) wireCommand());
     out.putLong(cookie);
@@ -213,17 +216,20 @@ final class NbdRequest {
 
   /** Returns the payload that follows the header, or null if there is none. */
   ByteBuffer payload() {
-    return wireCommand() == Nbd.CMD_WRITE ? data.duplicate() : null;
+    return wireCommand() == NbdProtocolConstants.CMD_WRITE ? data.duplicate() : null;
   }
 
   /** Returns the command that is currently on the wire. */
   int wireCommand() {
-    return flushing ? Nbd.CMD_FLUSH : command;
+    return flushing ? NbdProtocolConstants.CMD_FLUSH : command;
   }
 
   /** Returns the number of bytes that the current command transfers in either direction. */
   int payloadBytes() {
-    return wireCommand() == Nbd.CMD_WRITE || wireCommand() == Nbd.CMD_READ ? length : 0;
+    return wireCommand() == NbdProtocolConstants.CMD_WRITE
+            || wireCommand() == NbdProtocolConstants.CMD_READ
+        ? length
+        : 0;
   }
 
   // ---- receiving the reply -----------------------------------------------------------------
@@ -308,19 +314,21 @@ final class NbdRequest {
     if (refused()) {
       return true;
     }
-    if (wireCommand() == Nbd.CMD_FLUSH) {
+    if (wireCommand() == NbdProtocolConstants.CMD_FLUSH) {
       unflushed.flushed(flushMark);
     } else if (flushAfter) {
       flushing = true;
       return false;
-    } else if (changes() && (flags & Nbd.CMD_FLAG_FUA) == 0) {
+    } else if (changes() && (flags & NbdProtocolConstants.CMD_FLAG_FUA) == 0) {
       unflushed.answered();
     }
     return true;
   }
 
   private boolean changes() {
-    return command == Nbd.CMD_WRITE || command == Nbd.CMD_TRIM || command == Nbd.CMD_WRITE_ZEROES;
+    return command == NbdProtocolConstants.CMD_WRITE
+        || command == NbdProtocolConstants.CMD_TRIM
+        || command == NbdProtocolConstants.CMD_WRITE_ZEROES;
   }
 
   // ---- between connections -----------------------------------------------------------------
@@ -443,13 +451,15 @@ final class NbdRequest {
   public String toString() {
     String what =
         switch (command) {
-          case Nbd.CMD_READ -> "read";
-          case Nbd.CMD_WRITE -> "write";
-          case Nbd.CMD_TRIM -> "discard";
-          case Nbd.CMD_WRITE_ZEROES -> "write of zeroes";
-          case Nbd.CMD_BLOCK_STATUS -> "request for extents";
+          case NbdProtocolConstants.CMD_READ -> "read";
+          case NbdProtocolConstants.CMD_WRITE -> "write";
+          case NbdProtocolConstants.CMD_TRIM -> "discard";
+          case NbdProtocolConstants.CMD_WRITE_ZEROES -> "write of zeroes";
+          case NbdProtocolConstants.CMD_BLOCK_STATUS -> "request for extents";
           default -> "flush";
         };
-    return command == Nbd.CMD_FLUSH ? what : "%s of %d bytes at %d".formatted(what, length, offset);
+    return command == NbdProtocolConstants.CMD_FLUSH
+        ? what
+        : "%s of %d bytes at %d".formatted(what, length, offset);
   }
 }

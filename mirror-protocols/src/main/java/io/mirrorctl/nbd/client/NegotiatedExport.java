@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.net.ProtocolViolation;
 import java.util.EnumSet;
@@ -18,7 +18,7 @@ import java.util.UUID;
  * The properties of an export as negotiated with its server.
  *
  * @param sizeBytes the size that the server reports
- * @param flags the transmission flags, {@code Nbd.FLAG_*}
+ * @param flags the transmission flags, {@code NbdProtocolConstants.FLAG_*}
  * @param blockSizes the request size limits that this client observes. The minimum is at least 512
  *     bytes, because mirrorctl does not use smaller units. The maximum is at most the payload size
  *     that every NBD server accepts.
@@ -45,7 +45,7 @@ record NegotiatedExport(
 
   /** The block sizes that apply if the server states none. */
   static final BlockSizes DEFAULT_SIZES =
-      new BlockSizes(SectorRange.SECTOR_BYTES, 4096, Nbd.DEFAULT_MAX_PAYLOAD);
+      new BlockSizes(SectorRange.SECTOR_BYTES, 4096, NbdProtocolConstants.DEFAULT_MAX_PAYLOAD);
 
   /**
    * Returns whether the client can safely reset a connection. A reset is safe if the server gives
@@ -78,7 +78,7 @@ record NegotiatedExport(
                   Integer.toUnsignedString(minimum), Integer.toUnsignedString(preferred), largest));
     }
     int ourMinimum = Math.max(minimum, SectorRange.SECTOR_BYTES);
-    int ourMaximum = (int) Math.min(largest, Nbd.DEFAULT_MAX_PAYLOAD);
+    int ourMaximum = (int) Math.min(largest, NbdProtocolConstants.DEFAULT_MAX_PAYLOAD);
     ourMaximum -= ourMaximum % ourMinimum;
     if (ourMaximum == 0) {
       throw new ProtocolViolation("a maximum request size of only " + largest + " bytes");
@@ -103,26 +103,27 @@ record NegotiatedExport(
    * that the server can deallocate storage.
    */
   boolean discardsToZeroes() {
-    return has(Nbd.FLAG_SEND_TRIM) && has(Nbd.FLAG_SEND_WRITE_ZEROES);
+    return has(NbdProtocolConstants.FLAG_SEND_TRIM)
+        && has(NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES);
   }
 
   /** Returns the features of a device on this export. */
   Set<DeviceFeature> features(boolean readOnly) {
     var features = EnumSet.noneOf(DeviceFeature.class);
-    if (readOnly || has(Nbd.FLAG_READ_ONLY)) {
+    if (readOnly || has(NbdProtocolConstants.FLAG_READ_ONLY)) {
       features.add(DeviceFeature.READ_ONLY);
     } else {
-      if (has(Nbd.FLAG_SEND_TRIM)) {
+      if (has(NbdProtocolConstants.FLAG_SEND_TRIM)) {
         features.add(DeviceFeature.DISCARD);
       }
       if (discardsToZeroes()) {
         features.add(DeviceFeature.DISCARD_ZEROES);
       }
-      if (has(Nbd.FLAG_SEND_WRITE_ZEROES)) {
+      if (has(NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES)) {
         features.add(DeviceFeature.FAST_ZEROES);
       }
     }
-    if (has(Nbd.FLAG_CAN_MULTI_CONN)) {
+    if (has(NbdProtocolConstants.FLAG_CAN_MULTI_CONN)) {
       features.add(DeviceFeature.SHARED_FLUSH);
     }
     return features;
@@ -147,13 +148,13 @@ record NegotiatedExport(
           "the export has %s bytes, less than one block of %d"
               .formatted(Long.toUnsignedString(sizeBytes), blockSizes.minimum()));
     }
-    if (!readOnly && has(Nbd.FLAG_READ_ONLY)) {
+    if (!readOnly && has(NbdProtocolConstants.FLAG_READ_ONLY)) {
       throw new DeviceException(
           IoFailure.READ_ONLY,
           "the export is read-only; make it writable on its server (if the array is a"
               + " LUN, use mirrorctl target unmap)");
     }
-    if (!readOnly && !has(Nbd.FLAG_SEND_FLUSH)) {
+    if (!readOnly && !has(NbdProtocolConstants.FLAG_SEND_FLUSH)) {
       throw new DeviceException(
           IoFailure.NOT_SUPPORTED,
           "the server does not support flushes, so writes to it cannot be made durable");
@@ -172,7 +173,7 @@ record NegotiatedExport(
           "the export has %s bytes now and had %s"
               .formatted(Long.toUnsignedString(now.sizeBytes), Long.toUnsignedString(sizeBytes)));
     }
-    if (!has(Nbd.FLAG_READ_ONLY) && now.has(Nbd.FLAG_READ_ONLY)) {
+    if (!has(NbdProtocolConstants.FLAG_READ_ONLY) && now.has(NbdProtocolConstants.FLAG_READ_ONLY)) {
       return Optional.of("the export is read-only now");
     }
     if (now.blockSizes.minimum() > blockSizes.minimum()
@@ -186,7 +187,8 @@ record NegotiatedExport(
                   blockSizes.maximum()));
     }
     if (allocationContext.isPresent() && now.allocationContext.isEmpty()) {
-      return Optional.of("the server no longer offers " + Nbd.CONTEXT_BASE_ALLOCATION);
+      return Optional.of(
+          "the server no longer offers " + NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
     }
     if (storage.isPresent() && now.storage.isEmpty()) {
       return Optional.of(
@@ -202,12 +204,13 @@ record NegotiatedExport(
 
   /** The flags on which a client relies once the server has advertised them. */
   private enum Capability {
-    FLUSH(Nbd.FLAG_SEND_FLUSH, "flush"),
-    FUA(Nbd.FLAG_SEND_FUA, "durable writes (FUA)"),
-    TRIM(Nbd.FLAG_SEND_TRIM, "trim"),
-    WRITE_ZEROES(Nbd.FLAG_SEND_WRITE_ZEROES, "write zeroes"),
-    FAST_ZERO(Nbd.FLAG_SEND_FAST_ZERO, "fast zeroes"),
-    MULTI_CONN(Nbd.FLAG_CAN_MULTI_CONN, "a flush for all connections (multi-conn)");
+    FLUSH(NbdProtocolConstants.FLAG_SEND_FLUSH, "flush"),
+    FUA(NbdProtocolConstants.FLAG_SEND_FUA, "durable writes (FUA)"),
+    TRIM(NbdProtocolConstants.FLAG_SEND_TRIM, "trim"),
+    WRITE_ZEROES(NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES, "write zeroes"),
+    FAST_ZERO(NbdProtocolConstants.FLAG_SEND_FAST_ZERO, "fast zeroes"),
+    MULTI_CONN(
+        NbdProtocolConstants.FLAG_CAN_MULTI_CONN, "a flush for all connections (multi-conn)");
 
     private final int flag;
     private final String words;

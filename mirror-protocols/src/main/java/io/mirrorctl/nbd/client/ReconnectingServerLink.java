@@ -3,9 +3,9 @@ package io.mirrorctl.nbd.client;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.client.NbdRequest.Failure;
 import java.io.IOException;
@@ -240,7 +240,7 @@ final class ReconnectingServerLink {
     notifyAll();
   }
 
-  /** See {@link LostSessionRecovery#lost}. */
+  /** See {@link DiskServerSessionRecovery#lost}. */
   synchronized Optional<LostSession> lostSession() {
     return session == null && !closing ? latest : Optional.empty();
   }

@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -24,7 +24,7 @@ final class ReplyReader {
    * The maximum size of an error chunk: a message of up to 4096 bytes, and at most 14 bytes of
    * other fields.
    */
-  private static final int MAX_ERROR_CHUNK = Nbd.MAX_STRING + 14;
+  private static final int MAX_ERROR_CHUNK = NbdProtocolConstants.MAX_STRING + 14;
 
   /**
    * The size of a block status chunk with the maximum number of extents that the protocol
@@ -122,11 +122,11 @@ final class ReplyReader {
       return false;
     }
     int magic = in.getInt(in.position());
-    if (magic == Nbd.SIMPLE_REPLY_MAGIC) {
-      return in.remaining() >= Nbd.SIMPLE_REPLY_BYTES && simpleReply(in);
+    if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
+      return in.remaining() >= NbdProtocolConstants.SIMPLE_REPLY_BYTES && simpleReply(in);
     }
-    if (magic == Nbd.STRUCTURED_REPLY_MAGIC && export.structuredReplies()) {
-      return in.remaining() >= Nbd.STRUCTURED_REPLY_BYTES && chunk(in);
+    if (magic == NbdProtocolConstants.STRUCTURED_REPLY_MAGIC && export.structuredReplies()) {
+      return in.remaining() >= NbdProtocolConstants.STRUCTURED_REPLY_BYTES && chunk(in);
     }
     throw new ProtocolViolation("invalid reply magic 0x%08x".formatted(magic));
   }
@@ -137,18 +137,18 @@ final class ReplyReader {
     begin(in.getLong());
     lastChunk = true;
     int command = request.wireCommand();
-    if (command == Nbd.CMD_READ && export.structuredReplies()) {
+    if (command == NbdProtocolConstants.CMD_READ && export.structuredReplies()) {
       throw new ProtocolViolation(
           "received a simple reply to a read although structured replies were negotiated");
     }
     if (error != 0) {
       refuse(error, "");
       chunkEnds();
-    } else if (command == Nbd.CMD_READ) {
+    } else if (command == NbdProtocolConstants.CMD_READ) {
       request.cover(request.offset, request.length);
       sink = request.sink(0, request.length);
       expecting = Expecting.DATA;
-    } else if (command == Nbd.CMD_BLOCK_STATUS) {
+    } else if (command == NbdProtocolConstants.CMD_BLOCK_STATUS) {
       throw new ProtocolViolation("received a simple reply to a block status request");
     } else {
       chunkEnds();
@@ -162,30 +162,33 @@ final class ReplyReader {
     chunkType = in.getShort() & 0xffff;
     begin(in.getLong());
     chunkLength = in.getInt();
-    lastChunk = (flags & Nbd.REPLY_FLAG_DONE) != 0;
-    if ((chunkType & Nbd.REPLY_TYPE_FLAG_ERROR) != 0) {
-      int least = chunkType == Nbd.REPLY_TYPE_ERROR_OFFSET ? 14 : 6;
+    lastChunk = (flags & NbdProtocolConstants.REPLY_FLAG_DONE) != 0;
+    if ((chunkType & NbdProtocolConstants.REPLY_TYPE_FLAG_ERROR) != 0) {
+      int least = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 14 : 6;
       mustBe(chunkLength >= least && chunkLength <= MAX_ERROR_CHUNK);
       expecting = Expecting.ERROR;
       return true;
     }
     int command = request.wireCommand();
     switch (chunkType) {
-      case Nbd.REPLY_TYPE_NONE -> {
+      case NbdProtocolConstants.REPLY_TYPE_NONE -> {
         mustBe(chunkLength == 0 && lastChunk);
         chunkEnds();
       }
-      case Nbd.REPLY_TYPE_OFFSET_DATA -> {
-        mustBe(command == Nbd.CMD_READ && chunkLength > 8 && chunkLength - 8 <= request.length);
+      case NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA -> {
+        mustBe(
+            command == NbdProtocolConstants.CMD_READ
+                && chunkLength > 8
+                && chunkLength - 8 <= request.length);
         expecting = Expecting.OFFSET_OF_DATA;
       }
-      case Nbd.REPLY_TYPE_OFFSET_HOLE -> {
-        mustBe(command == Nbd.CMD_READ && chunkLength == 12);
+      case NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE -> {
+        mustBe(command == NbdProtocolConstants.CMD_READ && chunkLength == 12);
         expecting = Expecting.HOLE;
       }
-      case Nbd.REPLY_TYPE_BLOCK_STATUS -> {
+      case NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS -> {
         mustBe(
-            command == Nbd.CMD_BLOCK_STATUS
+            command == NbdProtocolConstants.CMD_BLOCK_STATUS
                 && chunkLength >= 4 + EXTENT_BYTES
                 && chunkLength <= MAX_STATUS_CHUNK
                 && (chunkLength - 4) % EXTENT_BYTES == 0);
@@ -253,12 +256,15 @@ final class ReplyReader {
     in.position(in.position() + chunkLength);
     int error = chunk.getInt();
     int textLength = chunk.getShort() & 0xffff;
-    int behind = chunkType == Nbd.REPLY_TYPE_ERROR_OFFSET ? 8 : 0;
-    mustBe(error != 0 && textLength <= Nbd.MAX_STRING && textLength <= chunk.remaining() - behind);
+    int behind = chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET ? 8 : 0;
+    mustBe(
+        error != 0
+            && textLength <= NbdProtocolConstants.MAX_STRING
+            && textLength <= chunk.remaining() - behind);
     byte[] text = new byte[textLength];
     chunk.get(text);
     String place = "";
-    if (chunkType == Nbd.REPLY_TYPE_ERROR_OFFSET) {
+    if (chunkType == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET) {
       long offset = chunk.getLong();
       long end = request.offset + Math.max(1, request.length);
       mustBe(offset >= request.offset && offset < end);
@@ -292,7 +298,10 @@ final class ReplyReader {
     long inside = Math.min(length, request.length - extentsEnd);
     extentsEnd += inside;
     request.addExtent(
-        new Extent(inside, (state & Nbd.STATE_HOLE) != 0, (state & Nbd.STATE_ZERO) != 0));
+        new Extent(
+            inside,
+            (state & NbdProtocolConstants.STATE_HOLE) != 0,
+            (state & NbdProtocolConstants.STATE_ZERO) != 0));
     if (--extentsLeft == 0) {
       chunkEnds();
     }
@@ -309,10 +318,10 @@ final class ReplyReader {
       return;
     }
     if (!ended.refused()) {
-      if (ended.wireCommand() == Nbd.CMD_READ && !ended.covered()) {
+      if (ended.wireCommand() == NbdProtocolConstants.CMD_READ && !ended.covered()) {
         throw new ProtocolViolation("the answer to a " + ended + " has gaps");
       }
-      if (ended.wireCommand() == Nbd.CMD_BLOCK_STATUS && ended.extents() == null) {
+      if (ended.wireCommand() == NbdProtocolConstants.CMD_BLOCK_STATUS && ended.extents() == null) {
         throw new ProtocolViolation("the answer to a " + ended + " has no extents");
       }
     }
@@ -320,7 +329,7 @@ final class ReplyReader {
   }
 
   private void refuse(int error, String details) throws DeviceException {
-    if (error == Nbd.ESHUTDOWN) {
+    if (error == NbdProtocolConstants.ESHUTDOWN) {
       throw new DeviceException(IoFailure.GONE, "the server is shutting down" + details);
     }
     request.refuse(new NbdRequest.Failure(kind(error), "the server says " + name(error) + details));
@@ -328,24 +337,24 @@ final class ReplyReader {
 
   private static IoFailure kind(int error) {
     return switch (error) {
-      case Nbd.EPERM -> IoFailure.READ_ONLY;
-      case Nbd.EIO -> IoFailure.MEDIUM;
-      case Nbd.EINVAL -> IoFailure.INVALID;
-      case Nbd.ENOSPC -> IoFailure.NO_SPACE;
-      case Nbd.ENOTSUP -> IoFailure.NOT_SUPPORTED;
+      case NbdProtocolConstants.EPERM -> IoFailure.READ_ONLY;
+      case NbdProtocolConstants.EIO -> IoFailure.MEDIUM;
+      case NbdProtocolConstants.EINVAL -> IoFailure.INVALID;
+      case NbdProtocolConstants.ENOSPC -> IoFailure.NO_SPACE;
+      case NbdProtocolConstants.ENOTSUP -> IoFailure.NOT_SUPPORTED;
       default -> IoFailure.OTHER;
     };
   }
 
   private static String name(int error) {
     return switch (error) {
-      case Nbd.EPERM -> "EPERM (not permitted)";
-      case Nbd.EIO -> "EIO (input/output error)";
-      case Nbd.ENOMEM -> "ENOMEM (out of memory)";
-      case Nbd.EINVAL -> "EINVAL (invalid request)";
-      case Nbd.ENOSPC -> "ENOSPC (no space left)";
-      case Nbd.EOVERFLOW -> "EOVERFLOW (too large)";
-      case Nbd.ENOTSUP -> "ENOTSUP (not supported)";
+      case NbdProtocolConstants.EPERM -> "EPERM (not permitted)";
+      case NbdProtocolConstants.EIO -> "EIO (input/output error)";
+      case NbdProtocolConstants.ENOMEM -> "ENOMEM (out of memory)";
+      case NbdProtocolConstants.EINVAL -> "EINVAL (invalid request)";
+      case NbdProtocolConstants.ENOSPC -> "ENOSPC (no space left)";
+      case NbdProtocolConstants.EOVERFLOW -> "EOVERFLOW (too large)";
+      case NbdProtocolConstants.ENOTSUP -> "ENOTSUP (not supported)";
       default -> "error " + Integer.toUnsignedString(error);
     };
   }

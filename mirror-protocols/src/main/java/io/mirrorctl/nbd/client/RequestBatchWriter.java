@@ -1,6 +1,6 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.function.Supplier;
@@ -91,7 +91,10 @@ final class RequestBatchWriter {
   void disconnect(ClientSocket socket, long cookie) throws IOException {
     if (!staging.hasRemaining() && !payload.hasRemaining()) {
       staging.clear();
-      staging.putInt(Nbd.REQUEST_MAGIC).putShort((short) 0).putShort((short) Nbd.CMD_DISC);
+      staging
+          .putInt(NbdProtocolConstants.REQUEST_MAGIC)
+          .putShort((short) 0)
+          .putShort((short) NbdProtocolConstants.CMD_DISC);
       staging.putLong(cookie).putLong(0).putInt(0).flip();
       socket.write(new ByteBuffer[] {staging});
     }
@@ -116,7 +119,8 @@ final class RequestBatchWriter {
         }
         sending = null;
       }
-      Outgoing outgoing = staging.remaining() < Nbd.REQUEST_BYTES ? null : next.get();
+      Outgoing outgoing =
+          staging.remaining() < NbdProtocolConstants.REQUEST_BYTES ? null : next.get();
       if (outgoing == null) {
         break;
       }

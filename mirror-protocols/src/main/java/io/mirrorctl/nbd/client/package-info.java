@@ -1,7 +1,7 @@
 /**
  * The NBD client. {@link NbdDevice} passes each {@link NbdRequest} to its {@link
  * ReconnectingServerLink}, which maintains a {@link ClientSession} and replaces it when it is lost.
- * A session has one or more {@link ClientConnection}s, each negotiated by a {@link
+ * A session has one or more {@link NbdClientConnection}s, each negotiated by a {@link
  * ClientHandshake}.
  *
  * <p>Not API: may change in any release.

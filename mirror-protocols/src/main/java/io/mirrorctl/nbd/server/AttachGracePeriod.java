@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import java.util.Optional;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -29,7 +29,7 @@ final class AttachGracePeriod {
   private static final long REPORT_STEP_SECONDS = 10;
 
   @GuardedBy("this")
-  private AttachLock.Claim seen = AttachLock.Claim.NONE;
+  private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
 
   /** The remaining grace period of the last seen claim, in nanoseconds. */
   @GuardedBy("this")
@@ -47,7 +47,7 @@ final class AttachGracePeriod {
    *
    * @param claim a claim that is still held although its holder is disconnected
    */
-  synchronized Optional<String> refusalReason(AttachLock.Claim claim, Env env) {
+  synchronized Optional<String> refusalReason(ExclusiveClientAttachLock.Claim claim, Env env) {
     if (!claim.equals(seen)) {
       seen = claim;
       left = GRACE_NANOS;

@@ -3,8 +3,8 @@ package io.mirrorctl.nbd.server;
 import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -34,7 +34,7 @@ final class AttachedClient {
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  private final AttachLock shared;
+  private final ExclusiveClientAttachLock shared;
 
   @GuardedBy("this")
   private DiskClientIdentity.@Nullable Attached present;
@@ -44,7 +44,7 @@ final class AttachedClient {
   private boolean taking;
 
   @GuardedBy("this")
-  private final Set<Session> sessions = new HashSet<>();
+  private final Set<NbdTransmissionSession> sessions = new HashSet<>();
 
   /** Whether a session has reported that the client will not reconnect. */
   @GuardedBy("this")
@@ -60,7 +60,7 @@ final class AttachedClient {
   @GuardedBy("this")
   private int probingThreads;
 
-  AttachedClient(AttachLock shared) {
+  AttachedClient(ExclusiveClientAttachLock shared) {
     this.shared = shared;
   }
 
@@ -70,7 +70,8 @@ final class AttachedClient {
    * @param nanos how long to wait for another client to leave
    * @return the reason for refusing the session, or null if it is admitted
    */
-  @Nullable String admit(Session session, DiskClientIdentity.Attached client, long nanos, Env env)
+  @Nullable String admit(
+      NbdTransmissionSession session, DiskClientIdentity.Attached client, long nanos, Env env)
       throws InterruptedException {
     long until = env.ticker().read() + nanos;
     synchronized (this) {
@@ -98,7 +99,7 @@ final class AttachedClient {
       long left = Math.max(0, until - env.ticker().read());
       obstacle =
           shared.acquire(
-              new AttachLock.Client(client.id(), client.name()),
+              new ExclusiveClientAttachLock.Client(client.id(), client.name()),
               client.returns(),
               Duration.ofNanos(left),
               claim -> gracePeriod.refusalReason(claim, env),
@@ -127,7 +128,7 @@ final class AttachedClient {
         return Optional.of(present.name());
       }
     }
-    AttachLock.Claim last = shared.last();
+    ExclusiveClientAttachLock.Claim last = shared.last();
     return last.hasActiveHolder() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
@@ -149,7 +150,7 @@ final class AttachedClient {
   }
 
   /** Unregisters a session whose threads have all finished. */
-  synchronized void ended(Session session) {
+  synchronized void ended(NbdTransmissionSession session) {
     if (sessions.remove(session)) {
       detached |= session.hasDetached();
       if (sessions.isEmpty()) {
@@ -183,7 +184,7 @@ final class AttachedClient {
     long until = ticker.read() + PROBE_DURATION_NANOS;
     Set<PeerSocket> probed = new HashSet<>();
     while (!sessions.isEmpty() && ticker.read() - until < 0) {
-      for (Session session : List.copyOf(sessions)) {
+      for (NbdTransmissionSession session : List.copyOf(sessions)) {
         PeerSocket line = session.line();
         if (probed.add(line)) {
           line.probe(true);

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.primitives.ImmutableLongArray;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.util.List;
 
 /** Converts a device's extents into the descriptors of a block status reply. */
@@ -45,7 +45,10 @@ final class BlockStatusDescriptors {
     long alignedFrom = (from + block - 1) & -block;
     long alignedTo = to == length ? length : to & -block;
     extend(alignedFrom, 0);
-    extend(alignedTo, (extent.hole() ? Nbd.STATE_HOLE : 0) | (extent.zero() ? Nbd.STATE_ZERO : 0));
+    extend(
+        alignedTo,
+        (extent.hole() ? NbdProtocolConstants.STATE_HOLE : 0)
+            | (extent.zero() ? NbdProtocolConstants.STATE_ZERO : 0));
   }
 
   private void extend(long upTo, int flagsUpTo) {

@@ -1,11 +1,11 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: {@link #run} runs on a dedicated thread. Any thread may call the other methods.
  */
-final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiation.Gate {
+final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServerHandshake.Gate {
   private static final System.Logger LOG = System.getLogger(Connection.class.getName());
 
   /** The maximum time that a client may pause between two options. */
@@ -49,7 +49,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
 
   private volatile boolean late;
   private volatile boolean closed;
-  private volatile @Nullable Session session;
+  private volatile @Nullable NbdTransmissionSession session;
 
   /**
    * Creates a connection for an accepted socket.
@@ -76,13 +76,13 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   /** Returns this connection's session, or null during the handshake. */
-  @Nullable Session session() {
+  @Nullable NbdTransmissionSession session() {
     return session;
   }
 
   /**
-   * Aborts the handshake. To end an established session, use the methods of {@link Session}
-   * instead.
+   * Aborts the handshake. To end an established session, use the methods of {@link
+   * NbdTransmissionSession} instead.
    */
   void abort() {
     closed = true;
@@ -107,11 +107,11 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   private boolean negotiate() {
     boolean agreed = false;
     try {
-      Transport plain = Transport.plain(line);
+      BlockingByteStream plain = BlockingByteStream.plain(line);
       ByteBuffer memory = server.memory().acquire(ConnectionInputBuffer.BUFFER_BYTES);
       inputMemory = memory;
       var input = new ConnectionInputBuffer(plain, memory);
-      agreed = new Negotiation(server, tls, this, plain, input).run();
+      agreed = new NbdServerHandshake(server, tls, this, plain, input).run();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "nbd {0}: closed, {1}", peer, e.getMessage());
     } catch (IOException e) {
@@ -127,7 +127,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
       LOG.log(Level.ERROR, "nbd " + peer, e);
     }
     server.watch().remove(this);
-    Session begun = session;
+    NbdTransmissionSession begun = session;
     if (agreed) {
       return true;
     }
@@ -166,11 +166,12 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
     if (!going || export.isReadOnly()) {
       return false;
     }
-    WriterLock.Answer answer = export.writerLock().enter(Duration.ofNanos(maxWaitNanos()));
-    if (answer == WriterLock.Answer.YES) {
+    ExportWriteAccessLock.Answer answer =
+        export.writerLock().enter(Duration.ofNanos(maxWaitNanos()));
+    if (answer == ExportWriteAccessLock.Answer.YES) {
       written = export;
     }
-    return answer == WriterLock.Answer.NO;
+    return answer == ExportWriteAccessLock.Answer.NO;
   }
 
   private void releaseWriterLock() {
@@ -183,7 +184,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
 
   @Override
   public @Nullable String admit(
-      HandshakeResult agreed, Transport transport, ConnectionInputBuffer input)
+      HandshakeResult agreed, BlockingByteStream transport, ConnectionInputBuffer input)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return refusal.get();
@@ -195,7 +196,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
       return "the cluster cannot currently confirm that the export may be written to; connect again";
     }
     Export export = agreed.export();
-    var candidate = new Session(peer, transport, input, agreed, server, () -> end(export));
+    var candidate =
+        new NbdTransmissionSession(peer, transport, input, agreed, server, () -> end(export));
     String obstacle = export.admit(candidate, arrival, maxWaitNanos());
     if (obstacle == null && agreed.client() instanceof DiskClientIdentity.Attached client) {
       obstacle = export.attached().admit(candidate, client, maxWaitNanos(), server.env());
@@ -220,7 +222,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   private void end(Export export) {
-    Session ended = session;
+    NbdTransmissionSession ended = session;
     if (ended != null) {
       export.attached().ended(ended);
       export.ended(ended);

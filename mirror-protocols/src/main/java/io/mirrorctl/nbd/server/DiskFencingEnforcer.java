@@ -62,7 +62,7 @@ public final class DiskFencingEnforcer {
   private final SortedMap<Node, Long> fenced;
 
   @GuardedBy("this")
-  private final DiskClientRegistry<Session> users = new DiskClientRegistry<>();
+  private final DiskClientRegistry<NbdTransmissionSession> users = new DiskClientRegistry<>();
 
   /**
    * Guards the state file. The state to be written is copied under this lock, so the file never
@@ -147,13 +147,14 @@ public final class DiskFencingEnforcer {
 
   /** Returns a connected writer that is not a node of any cluster. */
   @GuardedBy("this")
-  private Optional<DiskClientRegistry.Present<Session>> nonNodeWriter(NodeIdentity who) {
+  private Optional<DiskClientRegistry.Present<NbdTransmissionSession>> nonNodeWriter(
+      NodeIdentity who) {
     return users.conflictingWriters(new DiskClientIdentity.Member(who)).stream()
         .filter(other -> !(other.client() instanceof DiskClientIdentity.Member))
         .findFirst();
   }
 
-  private static String conflictMessage(DiskClientRegistry.Present<Session> other) {
+  private static String conflictMessage(DiskClientRegistry.Present<NbdTransmissionSession> other) {
     return "%s has the disk open for writing, from %s; stop that client first"
         .formatted(other.client(), other.connection().peer());
   }
@@ -184,7 +185,7 @@ public final class DiskFencingEnforcer {
     }
     synchronized (this) {
       checkNotFenced(asker);
-      Optional<DiskClientRegistry.Present<Session>> stranger = nonNodeWriter(asker);
+      Optional<DiskClientRegistry.Present<NbdTransmissionSession>> stranger = nonNodeWriter(asker);
       if (stranger.isPresent()) {
         throw new RefusedException(conflictMessage(stranger.get()));
       }
@@ -202,12 +203,12 @@ public final class DiskFencingEnforcer {
 
   private void fenceUpTo(List<NodeIdentity> last, String why)
       throws IOException, InterruptedException {
-    Map<Session, NodeIdentity> victims = new HashMap<>();
+    Map<NbdTransmissionSession, NodeIdentity> victims = new HashMap<>();
     synchronized (this) {
       for (NodeIdentity each : last) {
         long _ = fenced.merge(node(each), each.incarnation(), Math::max);
       }
-      for (DiskClientRegistry.Present<Session> user : users.all()) {
+      for (DiskClientRegistry.Present<NbdTransmissionSession> user : users.all()) {
         if (user.client() instanceof DiskClientIdentity.Member(NodeIdentity node)
             && last.stream().anyMatch(each -> isUpTo(node, each))) {
           victims.put(user.connection(), node);
@@ -231,10 +232,10 @@ public final class DiskFencingEnforcer {
    */
   void cut(NodeIdentity asker, SessionId last)
       throws RefusedException, IOException, InterruptedException {
-    Map<Session, NodeIdentity> victims = new HashMap<>();
+    Map<NbdTransmissionSession, NodeIdentity> victims = new HashMap<>();
     synchronized (this) {
       checkNotFenced(asker);
-      for (DiskClientRegistry.Present<Session> user : users.all()) {
+      for (DiskClientRegistry.Present<NbdTransmissionSession> user : users.all()) {
         if (!user.connection().isUpTo(last)) {
           continue;
         }
@@ -250,10 +251,10 @@ public final class DiskFencingEnforcer {
     awaitOver(victims);
   }
 
-  private void awaitOver(Map<Session, NodeIdentity> victims)
+  private void awaitOver(Map<NbdTransmissionSession, NodeIdentity> victims)
       throws IOException, InterruptedException {
     long until = ticker.read() + limit.toNanos();
-    for (Map.Entry<Session, NodeIdentity> victim : victims.entrySet()) {
+    for (Map.Entry<NbdTransmissionSession, NodeIdentity> victim : victims.entrySet()) {
       if (!victim.getKey().awaitOver(until - ticker.read())) {
         throw new IOException(
             "requests of %s are still in flight on the disk".formatted(victim.getValue()));
@@ -334,7 +335,7 @@ public final class DiskFencingEnforcer {
    * {@code arrival}, which proves that the two are different clients.
    */
   private static boolean isDifferentClient(
-      DiskClientRegistry.Present<Session> writer, long arrival) {
+      DiskClientRegistry.Present<NbdTransmissionSession> writer, long arrival) {
     PeerSocket line = writer.connection().line();
     return writer.client() instanceof DiskClientIdentity.Single
         ? line.wasOpenAfter(arrival)
@@ -361,7 +362,11 @@ public final class DiskFencingEnforcer {
    * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(
-      Session session, DiskClientIdentity client, boolean writer, long arrival, long nanos)
+      NbdTransmissionSession session,
+      DiskClientIdentity client,
+      boolean writer,
+      long arrival,
+      long nanos)
       throws InterruptedException {
     synchronized (this) {
       String obstacle = writer ? refusalReason(client, arrival, nanos) : null;
@@ -403,7 +408,7 @@ public final class DiskFencingEnforcer {
         return e.getMessage();
       }
     }
-    Optional<DiskClientRegistry.Present<Session>> other =
+    Optional<DiskClientRegistry.Present<NbdTransmissionSession>> other =
         users.conflictingWriters(client).stream().findFirst();
     if (other.isPresent()) {
       return conflictMessage(other.get());
@@ -428,18 +433,21 @@ public final class DiskFencingEnforcer {
    */
   @GuardedBy("this")
   private boolean awaitConflictingWriters(
-      DiskClientIdentity client, long nanos, Predicate<DiskClientRegistry.Present<Session>> stays)
+      DiskClientIdentity client,
+      long nanos,
+      Predicate<DiskClientRegistry.Present<NbdTransmissionSession>> stays)
       throws InterruptedException {
     long until = ticker.read() + Math.min(nanos, limit.toNanos());
     Set<PeerSocket> probed = new HashSet<>();
     try {
       while (true) {
-        List<DiskClientRegistry.Present<Session>> others = users.conflictingWriters(client);
+        List<DiskClientRegistry.Present<NbdTransmissionSession>> others =
+            users.conflictingWriters(client);
         long left = until - ticker.read();
         if (others.isEmpty() || left <= 0 || others.stream().anyMatch(stays)) {
           return others.isEmpty();
         }
-        for (DiskClientRegistry.Present<Session> other : others) {
+        for (DiskClientRegistry.Present<NbdTransmissionSession> other : others) {
           PeerSocket line = other.connection().line();
           if (probed.add(line)) {
             line.probe(true);
@@ -457,7 +465,7 @@ public final class DiskFencingEnforcer {
   }
 
   /** Unregisters a session whose threads have all finished. */
-  synchronized void ended(Session session) {
+  synchronized void ended(NbdTransmissionSession session) {
     users.remove(session);
     notifyAll();
   }

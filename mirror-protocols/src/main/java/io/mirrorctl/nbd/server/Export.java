@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.env.Backoff;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -43,7 +43,7 @@ final class Export {
   private final BlockDevice device;
   private final String description;
   private final AttachedClient attached;
-  private final WriterLock writerLock;
+  private final ExportWriteAccessLock writerLock;
 
   /** Guards the following fields. */
   private final ReentrantLock lock = new ReentrantLock();
@@ -51,7 +51,7 @@ final class Export {
   private final Condition someEnded = lock.newCondition();
 
   /** The admitted sessions that still have a running thread. */
-  private final Set<Session> sessions = new HashSet<>();
+  private final Set<NbdTransmissionSession> sessions = new HashSet<>();
 
   private boolean closed;
 
@@ -64,7 +64,7 @@ final class Export {
       String description,
       boolean readOnly,
       AttachedClient attached,
-      WriterLock writerLock) {
+      ExportWriteAccessLock writerLock) {
     this.attached = attached;
     this.writerLock = writerLock;
     this.name = name;
@@ -87,7 +87,7 @@ final class Export {
   }
 
   /** Returns the lock that the server must acquire before it lets a client write to this export. */
-  WriterLock writerLock() {
+  ExportWriteAccessLock writerLock() {
     return writerLock;
   }
 
@@ -103,23 +103,27 @@ final class Export {
    */
   int transmissionFlags(boolean structured, boolean readsOnly) {
     Set<DeviceFeature> features = device.features();
-    int flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH | Nbd.FLAG_SEND_FUA | Nbd.FLAG_SEND_CACHE;
+    int flags =
+        NbdProtocolConstants.FLAG_HAS_FLAGS
+            | NbdProtocolConstants.FLAG_SEND_FLUSH
+            | NbdProtocolConstants.FLAG_SEND_FUA
+            | NbdProtocolConstants.FLAG_SEND_CACHE;
     if (structured) {
-      flags |= Nbd.FLAG_SEND_DF;
+      flags |= NbdProtocolConstants.FLAG_SEND_DF;
     }
     if (features.contains(DeviceFeature.SHARED_FLUSH)) {
-      flags |= Nbd.FLAG_CAN_MULTI_CONN;
+      flags |= NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     }
     if (readsOnly || isReadOnly()) {
-      return flags | Nbd.FLAG_READ_ONLY;
+      return flags | NbdProtocolConstants.FLAG_READ_ONLY;
     }
-    flags |= Nbd.FLAG_SEND_WRITE_ZEROES;
+    flags |= NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES;
     if (features.contains(DeviceFeature.FAST_ZEROES)) {
-      flags |= Nbd.FLAG_SEND_FAST_ZERO;
+      flags |= NbdProtocolConstants.FLAG_SEND_FAST_ZERO;
     }
     if (features.contains(DeviceFeature.DISCARD)
         && features.contains(DeviceFeature.DISCARD_ZEROES)) {
-      flags |= Nbd.FLAG_SEND_TRIM;
+      flags |= NbdProtocolConstants.FLAG_SEND_TRIM;
     }
     return flags;
   }
@@ -160,7 +164,11 @@ final class Export {
   }
 
   private List<String> writers() {
-    return sessions.stream().filter(Session::mayWrite).map(Session::peer).sorted().toList();
+    return sessions.stream()
+        .filter(NbdTransmissionSession::mayWrite)
+        .map(NbdTransmissionSession::peer)
+        .sorted()
+        .toList();
   }
 
   /**
@@ -180,9 +188,9 @@ final class Export {
    * Returns the reason why a new session cannot start yet, or null if it can. All sessions whose
    * state is unknown are probed together, so that one wait covers all of them.
    */
-  private @Nullable String reasonToWait(Session candidate, long arrival) {
+  private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrival) {
     String obstacle = null;
-    for (Session session : sessions) {
+    for (NbdTransmissionSession session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
         continue; // This session belongs to another client, which resends only its own requests.
       }
@@ -210,7 +218,8 @@ final class Export {
    * @param nanos how long to wait
    * @return the reason for refusing the session, or null if it is admitted
    */
-  @Nullable String admit(Session session, long arrival, long nanos) throws InterruptedException {
+  @Nullable String admit(NbdTransmissionSession session, long arrival, long nanos)
+      throws InterruptedException {
     Ticker ticker = session.ticker();
     long until = ticker.read() + nanos;
     Duration pause = POLLING.first();
@@ -244,7 +253,7 @@ final class Export {
    * expires.
    */
   void awaitLeaving(Duration limit) throws InterruptedException {
-    List<Session> all;
+    List<NbdTransmissionSession> all;
     lock.lock();
     try {
       all = List.copyOf(sessions);
@@ -254,13 +263,14 @@ final class Export {
     awaitLeaving(all, limit);
   }
 
-  private static void awaitLeaving(List<Session> all, Duration limit) throws InterruptedException {
+  private static void awaitLeaving(List<NbdTransmissionSession> all, Duration limit)
+      throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
     Ticker ticker = all.getFirst().ticker();
     long began = ticker.read();
-    List<Session> leaving = leaving(all, began);
+    List<NbdTransmissionSession> leaving = leaving(all, began);
     while (!leaving.isEmpty() && ticker.read() - began < limit.toNanos()) {
       boolean _ = leaving.getFirst().awaitOver(POLLING.max().toNanos());
       leaving = leaving(leaving, began);
@@ -271,9 +281,10 @@ final class Export {
    * Returns the sessions that have not ended yet and whose clients may have disconnected by the
    * given time.
    */
-  private static List<Session> leaving(List<Session> all, long time) throws InterruptedException {
-    List<Session> leaving = new ArrayList<>();
-    for (Session session : all) {
+  private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
+      throws InterruptedException {
+    List<NbdTransmissionSession> leaving = new ArrayList<>();
+    for (NbdTransmissionSession session : all) {
       if (session.isEnding()) {
         if (!session.awaitOver(0)) {
           leaving.add(session);
@@ -287,7 +298,7 @@ final class Export {
   }
 
   /** Unregisters a session whose threads have all finished. */
-  void ended(Session session) {
+  void ended(NbdTransmissionSession session) {
     lock.lock();
     try {
       sessions.remove(session);
@@ -299,7 +310,7 @@ final class Export {
 
   /** See {@link NbdExports#remove(String, Duration)}. */
   void close(Duration drain) throws InterruptedException {
-    List<Session> all;
+    List<NbdTransmissionSession> all;
     lock.lock();
     try {
       closed = true;
@@ -314,7 +325,7 @@ final class Export {
    * Ends sessions. Requests that have already been received are completed as far as the drain time
    * allows.
    */
-  static void endAll(List<Session> all, Duration drain) throws InterruptedException {
+  static void endAll(List<NbdTransmissionSession> all, Duration drain) throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
@@ -322,16 +333,16 @@ final class Export {
       // Let disconnecting clients finish first, because they may have reported that they will not
       // reconnect.
       awaitLeaving(all, DISCONNECT_TIMEOUT);
-      all.forEach(Session::drain);
+      all.forEach(NbdTransmissionSession::drain);
       Ticker ticker = all.getFirst().ticker();
       long until = ticker.read() + drain.toNanos();
-      for (Session session : all) {
+      for (NbdTransmissionSession session : all) {
         session.awaitAnswered(until - ticker.read());
       }
     } finally {
       all.forEach(session -> session.cut("closed by the server", Level.DEBUG));
     }
-    for (Session session : all) {
+    for (NbdTransmissionSession session : all) {
       session.awaitOver();
     }
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
 import java.util.Optional;
 
@@ -39,7 +39,9 @@ record HandshakeResult(
 
     /** Returns the size of a request header. */
     int requestBytes() {
-      return this == EXTENDED ? Nbd.EXTENDED_REQUEST_BYTES : Nbd.REQUEST_BYTES;
+      return this == EXTENDED
+          ? NbdProtocolConstants.EXTENDED_REQUEST_BYTES
+          : NbdProtocolConstants.REQUEST_BYTES;
     }
   }
 }

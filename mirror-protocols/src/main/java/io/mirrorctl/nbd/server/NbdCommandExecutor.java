@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostWriteReporter;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -21,8 +21,8 @@ import java.util.Set;
  *
  * <p>Threading: thread-safe. A call blocks for as long as the device does.
  *
- * <p>Failure: every device error, including an unexpected one, becomes a {@link Reply.Failed}, and
- * the connection stays open.
+ * <p>Failure: every device error, including an unexpected one, becomes a {@link
+ * NbdRequestResult.Failed}, and the connection stays open.
  */
 final class NbdCommandExecutor {
   private static final System.Logger LOG = System.getLogger(NbdCommandExecutor.class.getName());
@@ -65,19 +65,19 @@ final class NbdCommandExecutor {
   }
 
   /** Executes a request and releases its payload buffer. */
-  Reply execute(Request request) {
+  NbdRequestResult execute(Request request) {
     try {
       return switch (request.type()) {
-        case Nbd.CMD_READ -> read(request);
-        case Nbd.CMD_WRITE -> write(request);
-        case Nbd.CMD_FLUSH -> {
+        case NbdProtocolConstants.CMD_READ -> read(request);
+        case NbdProtocolConstants.CMD_WRITE -> write(request);
+        case NbdProtocolConstants.CMD_FLUSH -> {
           lost.flush();
-          yield new Reply.Done(request);
+          yield new NbdRequestResult.Done(request);
         }
-        case Nbd.CMD_TRIM -> trim(request);
-        case Nbd.CMD_WRITE_ZEROES -> writeZeroes(request);
-        case Nbd.CMD_CACHE -> cache(request);
-        case Nbd.CMD_BLOCK_STATUS -> blockStatus(request);
+        case NbdProtocolConstants.CMD_TRIM -> trim(request);
+        case NbdProtocolConstants.CMD_WRITE_ZEROES -> writeZeroes(request);
+        case NbdProtocolConstants.CMD_CACHE -> cache(request);
+        case NbdProtocolConstants.CMD_BLOCK_STATUS -> blockStatus(request);
         default -> throw new IllegalStateException("command " + request.type());
       };
     } catch (IOException e) {
@@ -85,10 +85,11 @@ final class NbdCommandExecutor {
       return failed(request, e);
     } catch (OutOfMemoryError e) {
       LOG.log(Level.ERROR, () -> device.name() + ": " + describe(request), e);
-      return new Reply.Failed(request, RequestError.outOfMemory(client));
+      return new NbdRequestResult.Failed(request, RequestError.outOfMemory(client));
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, () -> device.name() + ": " + describe(request), e);
-      return new Reply.Failed(request, new RequestError(Nbd.EIO, "internal error: " + e));
+      return new NbdRequestResult.Failed(
+          request, new RequestError(NbdProtocolConstants.EIO, "internal error: " + e));
     } finally {
       if (request.payload() != null) {
         memory.release(request.payload());
@@ -97,14 +98,14 @@ final class NbdCommandExecutor {
   }
 
   /** Returns the reply to a request that failed on the device. */
-  Reply failed(Request request, IOException e) {
-    return new Reply.Failed(request, RequestError.of(e, request, client));
+  NbdRequestResult failed(Request request, IOException e) {
+    return new NbdRequestResult.Failed(request, RequestError.of(e, request, client));
   }
 
-  private Reply read(Request request) throws IOException {
+  private NbdRequestResult read(Request request) throws IOException {
     int length = (int) request.length();
     if (length == 0) {
-      return new Reply.Done(request);
+      return new NbdRequestResult.Done(request);
     }
     ByteBuffer payload = memory.acquire(length);
     boolean done = false;
@@ -120,12 +121,12 @@ final class NbdCommandExecutor {
   }
 
   /** Returns the reply to a successful read. */
-  Reply data(Request request, ByteBuffer payload) {
-    List<Reply.Run> runs =
-        structured && !request.has(Nbd.CMD_FLAG_DF)
+  NbdRequestResult data(Request request, ByteBuffer payload) {
+    List<NbdRequestResult.Run> runs =
+        structured && !request.has(NbdProtocolConstants.CMD_FLAG_DF)
             ? ZeroRangeScanner.of(payload)
-            : List.of(new Reply.Run(0, payload.limit(), false));
-    return new Reply.Data(request, payload, runs);
+            : List.of(new NbdRequestResult.Run(0, payload.limit(), false));
+    return new NbdRequestResult.Data(request, payload, runs);
   }
 
   /** Fills the buffer from the device, and flips it for reading. */
@@ -140,10 +141,10 @@ final class NbdCommandExecutor {
     into.flip();
   }
 
-  private Reply write(Request request) throws IOException {
+  private NbdRequestResult write(Request request) throws IOException {
     ByteBuffer data = request.payload();
     if (data == null) {
-      return new Reply.Done(request);
+      return new NbdRequestResult.Done(request);
     }
     Set<WriteOption> options = options(request);
     int length = data.limit();
@@ -153,7 +154,7 @@ final class NbdCommandExecutor {
       device.write(request.offset() + at, data, options);
       checkAllUsed(data);
     }
-    return new Reply.Done(request);
+    return new NbdRequestResult.Done(request);
   }
 
   private void checkAllUsed(ByteBuffer data) throws DeviceException {
@@ -164,36 +165,36 @@ final class NbdCommandExecutor {
     }
   }
 
-  private Reply trim(Request request) throws IOException {
+  private NbdRequestResult trim(Request request) throws IOException {
     Set<WriteOption> options = options(request);
     for (long at = 0; at < request.length(); at += MAX_STEP_BYTES) {
       device.discard(
           request.offset() + at, Math.min(MAX_STEP_BYTES, request.length() - at), options);
     }
-    return new Reply.Done(request);
+    return new NbdRequestResult.Done(request);
   }
 
-  private Reply writeZeroes(Request request) throws IOException {
+  private NbdRequestResult writeZeroes(Request request) throws IOException {
     Set<WriteOption> options = options(request);
-    if (request.has(Nbd.CMD_FLAG_FAST_ZERO)) {
+    if (request.has(NbdProtocolConstants.CMD_FLAG_FAST_ZERO)) {
       // Use a single call, because a refusal must happen before any data is changed.
       if (request.length() > 0) {
         device.writeZeroes(request.offset(), request.length(), options);
       }
-      return new Reply.Done(request);
+      return new NbdRequestResult.Done(request);
     }
     for (long at = 0; at < request.length(); at += MAX_STEP_BYTES) {
       device.writeZeroes(
           request.offset() + at, Math.min(MAX_STEP_BYTES, request.length() - at), options);
     }
-    return new Reply.Done(request);
+    return new NbdRequestResult.Done(request);
   }
 
   /** Reads the range, up to a limit, so that the underlying caches are populated. */
-  private Reply cache(Request request) throws IOException {
+  private NbdRequestResult cache(Request request) throws IOException {
     long end = request.offset() + Math.min(request.length(), CACHE_LIMIT);
     if (end == request.offset()) {
-      return new Reply.Done(request);
+      return new NbdRequestResult.Done(request);
     }
     ByteBuffer scratch = memory.acquire((int) Math.min(end - request.offset(), CACHE_STEP));
     try {
@@ -204,30 +205,30 @@ final class NbdCommandExecutor {
     } finally {
       memory.release(scratch);
     }
-    return new Reply.Done(request);
+    return new NbdRequestResult.Done(request);
   }
 
-  private Reply blockStatus(Request request) throws IOException {
+  private NbdRequestResult blockStatus(Request request) throws IOException {
     List<BlockDevice.Extent> extents = device.extents(request.offset(), request.length());
-    int most = request.has(Nbd.CMD_FLAG_REQ_ONE) ? 1 : MAX_DESCRIPTORS;
-    return new Reply.Status(
+    int most = request.has(NbdProtocolConstants.CMD_FLAG_REQ_ONE) ? 1 : MAX_DESCRIPTORS;
+    return new NbdRequestResult.Status(
         request,
         BlockStatusDescriptors.of(extents, request.length(), device.blockSizes().minimum(), most));
   }
 
   private static Set<WriteOption> options(Request request) {
-    boolean durable = request.has(Nbd.CMD_FLAG_FUA);
-    if ((request.flags() & ~Nbd.CMD_FLAG_FUA) == 0) {
+    boolean durable = request.has(NbdProtocolConstants.CMD_FLAG_FUA);
+    if ((request.flags() & ~NbdProtocolConstants.CMD_FLAG_FUA) == 0) {
       return durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
     }
     EnumSet<WriteOption> options = EnumSet.noneOf(WriteOption.class);
     if (durable) {
       options.add(WriteOption.DURABLE);
     }
-    if (request.has(Nbd.CMD_FLAG_NO_HOLE)) {
+    if (request.has(NbdProtocolConstants.CMD_FLAG_NO_HOLE)) {
       options.add(WriteOption.KEEP_ALLOCATED);
     }
-    if (request.has(Nbd.CMD_FLAG_FAST_ZERO)) {
+    if (request.has(NbdProtocolConstants.CMD_FLAG_FAST_ZERO)) {
       options.add(WriteOption.FAST_ONLY);
     }
     return options;

@@ -2,8 +2,8 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -42,7 +42,13 @@ public final class NbdExports {
    * @param readOnly whether clients may only read until {@link #allowWrites} is called
    */
   public void add(String name, BlockDevice device, String description, boolean readOnly) {
-    add(name, device, description, readOnly, AttachLock.ofThisProcess(), WriterLock.OPEN);
+    add(
+        name,
+        device,
+        description,
+        readOnly,
+        ExclusiveClientAttachLock.ofThisProcess(),
+        ExportWriteAccessLock.OPEN);
   }
 
   /**
@@ -56,8 +62,8 @@ public final class NbdExports {
       BlockDevice device,
       String description,
       boolean readOnly,
-      AttachLock lock,
-      WriterLock writers) {
+      ExclusiveClientAttachLock lock,
+      ExportWriteAccessLock writers) {
     checkString("name", name);
     checkString("description", description);
     if (byName.putIfAbsent(
@@ -176,10 +182,10 @@ public final class NbdExports {
       throw new IllegalArgumentException("the " + what + " of an NBD export contains NUL");
     }
     int bytes = text.getBytes(StandardCharsets.UTF_8).length;
-    if (bytes > Nbd.MAX_STRING) {
+    if (bytes > NbdProtocolConstants.MAX_STRING) {
       throw new IllegalArgumentException(
           "the %s of an NBD export has %d bytes; at most %d are allowed"
-              .formatted(what, bytes, Nbd.MAX_STRING));
+              .formatted(what, bytes, NbdProtocolConstants.MAX_STRING));
     }
   }
 }

@@ -2,13 +2,13 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ListeningSocket;
 import io.mirrorctl.net.MultiConnectionReader;
+import io.mirrorctl.net.PayloadMemoryLimiter;
 import io.mirrorctl.net.PeerSocket;
-import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.ResourceUsageLimiter;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -47,15 +47,16 @@ public final class NbdServer implements Closeable {
   private final ServerTls tls;
   private final List<ListeningSocket> listeners;
   private final Set<Connection> connections = ConcurrentHashMap.newKeySet();
-  private final Quota connectionQuota;
-  private final Quota refusalQuota = new Quota(MAX_CONCURRENT_REFUSALS);
+  private final ResourceUsageLimiter connectionQuota;
+  private final ResourceUsageLimiter refusalQuota =
+      new ResourceUsageLimiter(MAX_CONCURRENT_REFUSALS);
   private volatile boolean closed;
 
   private NbdServer(NbdServerContext server, ServerTls tls, List<ListeningSocket> listeners) {
     this.server = server;
     this.tls = tls;
     this.listeners = listeners;
-    this.connectionQuota = new Quota(server.config().connections());
+    this.connectionQuota = new ResourceUsageLimiter(server.config().connections());
   }
 
   /** Starts a server that uses the system clock and system threads. */
@@ -131,8 +132,8 @@ public final class NbdServer implements Closeable {
             config,
             exports,
             AlignedBuffers.shared(),
-            new ByteBudget(config.inFlightBytes(), config.inFlightBytes() / 4),
-            new Quota(config.threads()),
+            new PayloadMemoryLimiter(config.inFlightBytes(), config.inFlightBytes() / 4),
+            new ResourceUsageLimiter(config.threads()),
             watch,
             new MultiConnectionReader(env, watch, config.connections(), many),
             fences,
@@ -173,7 +174,7 @@ public final class NbdServer implements Closeable {
   private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     Optional<String> refusal = Optional.empty();
-    Quota quota = connectionQuota;
+    ResourceUsageLimiter quota = connectionQuota;
     if (!connectionQuota.tryTake()) {
       String full =
           "there are %d connections already, and no more are served at a time"
@@ -194,7 +195,7 @@ public final class NbdServer implements Closeable {
       throw e;
     }
     var self = new Connection[1];
-    Quota taken = quota;
+    ResourceUsageLimiter taken = quota;
     self[0] = new Connection(line, peer, tls, server, refusal, () -> ended(self[0], taken));
     connections.add(self[0]);
     try {
@@ -212,7 +213,7 @@ public final class NbdServer implements Closeable {
     }
   }
 
-  private void ended(Connection connection, Quota place) {
+  private void ended(Connection connection, ResourceUsageLimiter place) {
     server.shutdown().disconnected(connection);
     place.give();
     synchronized (connections) {
@@ -245,7 +246,7 @@ public final class NbdServer implements Closeable {
     List<Connection> all = List.copyOf(connections);
     all.stream().filter(c -> c.session() == null).forEach(Connection::abort);
     server.shutdown().close();
-    List<Session> sessions =
+    List<NbdTransmissionSession> sessions =
         all.stream().map(Connection::session).filter(Objects::nonNull).toList();
     try {
       Export.endAll(sessions, server.config().drainLimit());

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
@@ -85,7 +85,7 @@ public record NbdServerConfig(
         128,
         512,
         IN_FLIGHT_BYTES,
-        Nbd.DEFAULT_MAX_PAYLOAD,
+        NbdProtocolConstants.DEFAULT_MAX_PAYLOAD,
         Duration.ofSeconds(10),
         Duration.ofSeconds(60),
         Duration.ofSeconds(30));

@@ -3,11 +3,11 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionResources;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.MultiConnectionReader;
-import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.PayloadMemoryLimiter;
+import io.mirrorctl.net.ResourceUsageLimiter;
+import io.mirrorctl.net.ServerConnectionSettings;
 import java.util.Optional;
 
 /**
@@ -20,16 +20,16 @@ record NbdServerContext(
     NbdServerConfig config,
     NbdExports exports,
     AlignedBuffers memory,
-    ByteBudget budget,
-    Quota extraThreads,
+    PayloadMemoryLimiter budget,
+    ResourceUsageLimiter extraThreads,
     ConnectionWatchdog watch,
     MultiConnectionReader reader,
     Optional<DiskFencingEnforcer> fences,
     ShutdownAnnouncer shutdown) {
 
   /** Returns the resources and limits of a connection to the given device. */
-  ConnectionResources connectionResources(BlockDevice device) {
-    return new ConnectionResources(
+  ServerConnectionSettings connectionResources(BlockDevice device) {
+    return new ServerConnectionSettings(
         env,
         watch,
         Optional.of(reader.of(device)),

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
 import java.nio.ByteBuffer;
@@ -45,7 +45,7 @@ final class OptionDataReader {
 
   /** Reads a string of the given length in bytes. */
   String string(int bytes) throws Malformed {
-    if (bytes > Nbd.MAX_STRING) {
+    if (bytes > NbdProtocolConstants.MAX_STRING) {
       throw new Malformed("a string of %d bytes is too long".formatted(bytes));
     }
     require(bytes, "a string");

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.server;
 import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
 import io.mirrorctl.core.block.BlockSizes;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.UUID;
@@ -23,7 +23,7 @@ final class OptionReplies {
   }
 
   OptionReplies ack() {
-    header(Nbd.REP_ACK, 0);
+    header(NbdProtocolConstants.REP_ACK, 0);
     return this;
   }
 
@@ -37,7 +37,7 @@ final class OptionReplies {
   OptionReplies server(Export export) {
     byte[] name = export.name().getBytes(StandardCharsets.UTF_8);
     byte[] description = export.description().getBytes(StandardCharsets.UTF_8);
-    header(Nbd.REP_SERVER, Integer.BYTES + name.length + description.length);
+    header(NbdProtocolConstants.REP_SERVER, Integer.BYTES + name.length + description.length);
     out.writeInt(name.length);
     out.write(name);
     out.write(description);
@@ -46,23 +46,23 @@ final class OptionReplies {
 
   OptionReplies context(int id, String name) {
     byte[] bytes = name.getBytes(StandardCharsets.UTF_8);
-    header(Nbd.REP_META_CONTEXT, Integer.BYTES + bytes.length);
+    header(NbdProtocolConstants.REP_META_CONTEXT, Integer.BYTES + bytes.length);
     out.writeInt(id);
     out.write(bytes);
     return this;
   }
 
   OptionReplies exportInfo(long size, int flags) {
-    header(Nbd.REP_INFO, Short.BYTES + Long.BYTES + Short.BYTES);
-    out.writeShort(Nbd.INFO_EXPORT);
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + Long.BYTES + Short.BYTES);
+    out.writeShort(NbdProtocolConstants.INFO_EXPORT);
     out.writeLong(size);
     out.writeShort(flags);
     return this;
   }
 
   OptionReplies blockSizes(BlockSizes sizes) {
-    header(Nbd.REP_INFO, Short.BYTES + 3 * Integer.BYTES);
-    out.writeShort(Nbd.INFO_BLOCK_SIZE);
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + 3 * Integer.BYTES);
+    out.writeShort(NbdProtocolConstants.INFO_BLOCK_SIZE);
     out.writeInt(sizes.minimum());
     out.writeInt(sizes.preferred());
     out.writeInt(sizes.maximum());
@@ -70,23 +70,23 @@ final class OptionReplies {
   }
 
   OptionReplies storage(UUID id) {
-    header(Nbd.REP_STORAGE, 2 * Long.BYTES);
+    header(NbdProtocolConstants.REP_STORAGE, 2 * Long.BYTES);
     out.writeLong(id.getMostSignificantBits());
     out.writeLong(id.getLeastSignificantBits());
     return this;
   }
 
   void pathFault(String text) {
-    string(Nbd.REP_PATH_FAULT, text);
+    string(NbdProtocolConstants.REP_PATH_FAULT, text);
   }
 
   void hostReport(String text) {
-    string(Nbd.REP_HOST_REPORT, text);
+    string(NbdProtocolConstants.REP_HOST_REPORT, text);
   }
 
   private void string(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
-    int length = Math.min(bytes.length, Nbd.MAX_STRING);
+    int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);
     header(type, length);
     out.write(bytes, 0, length);
   }
@@ -94,14 +94,14 @@ final class OptionReplies {
   /** Adds an information reply that contains the export's name or description. */
   OptionReplies text(int info, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
-    header(Nbd.REP_INFO, Short.BYTES + bytes.length);
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + bytes.length);
     out.writeShort(info);
     out.write(bytes);
     return this;
   }
 
   private void header(int type, int length) {
-    out.writeLong(Nbd.OPTION_REPLY_MAGIC);
+    out.writeLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
     out.writeInt(option);
     out.writeInt(type);
     out.writeInt(length);

@@ -2,11 +2,11 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.primitives.ImmutableLongArray;
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.server.HandshakeResult.Headers;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.OutgoingMessageQueue;
-import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -18,7 +18,7 @@ import java.util.Arrays;
  *
  * <p>Threading: used by one thread at a time.
  */
-final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
+final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<NbdRequestResult> {
   /**
    * The maximum space that one reply needs in the staging buffer. The worst case is a sparse read,
    * which has many chunk headers.
@@ -53,12 +53,12 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
   }
 
   @Override
-  public void add(Reply reply) {
+  public void add(NbdRequestResult reply) {
     switch (reply) {
-      case Reply.Done done -> done(done.request());
-      case Reply.Failed failed -> failed(failed);
-      case Reply.Data data -> data(data);
-      case Reply.Status status -> status(status);
+      case NbdRequestResult.Done done -> done(done.request());
+      case NbdRequestResult.Failed failed -> failed(failed);
+      case NbdRequestResult.Data data -> data(data);
+      case NbdRequestResult.Status status -> status(status);
     }
   }
 
@@ -68,7 +68,7 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
   }
 
   @Override
-  public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+  public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
     return out.writeTo(transport, mayWait);
   }
 
@@ -84,14 +84,19 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
 
   private void done(Request request) {
     if (headers == Headers.EXTENDED
-        || (headers == Headers.STRUCTURED && request.type() == Nbd.CMD_READ)) {
-      chunk(staging, request, Nbd.REPLY_FLAG_DONE, Nbd.REPLY_TYPE_NONE, 0);
+        || (headers == Headers.STRUCTURED && request.type() == NbdProtocolConstants.CMD_READ)) {
+      chunk(
+          staging,
+          request,
+          NbdProtocolConstants.REPLY_FLAG_DONE,
+          NbdProtocolConstants.REPLY_TYPE_NONE,
+          0);
     } else {
       simple(staging, request, 0);
     }
   }
 
-  private void failed(Reply.Failed failed) {
+  private void failed(NbdRequestResult.Failed failed) {
     RequestError fault = failed.fault();
     if (!headers.haveChunks()) {
       simple(staging, failed.request(), fault.error());
@@ -101,13 +106,13 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
     chunk(
         staging,
         failed.request(),
-        Nbd.REPLY_FLAG_DONE,
-        Nbd.REPLY_TYPE_ERROR,
+        NbdProtocolConstants.REPLY_FLAG_DONE,
+        NbdProtocolConstants.REPLY_TYPE_ERROR,
         Integer.BYTES + Short.BYTES + text.length);
     staging.putInt(fault.error()).putShort((short) text.length).put(text);
   }
 
-  private void data(Reply.Data data) {
+  private void data(NbdRequestResult.Data data) {
     Request request = data.request();
     ByteBuffer payload = data.payload();
     if (!headers.haveChunks()) {
@@ -117,13 +122,18 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
     }
     var runs = data.runs();
     for (int i = 0; i < runs.size(); i++) {
-      Reply.Run run = runs.get(i);
-      int flags = i == runs.size() - 1 ? Nbd.REPLY_FLAG_DONE : 0;
+      NbdRequestResult.Run run = runs.get(i);
+      int flags = i == runs.size() - 1 ? NbdProtocolConstants.REPLY_FLAG_DONE : 0;
       long offset = request.offset() + run.start();
       if (run.zero()) {
         hole(request, flags, offset, run.length());
       } else {
-        chunk(staging, request, flags, Nbd.REPLY_TYPE_OFFSET_DATA, Long.BYTES + run.length());
+        chunk(
+            staging,
+            request,
+            flags,
+            NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA,
+            Long.BYTES + run.length());
         staging.putLong(offset);
         out.addData(runs.size() == 1 ? payload : payload.slice(run.start(), run.length()));
       }
@@ -131,22 +141,30 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
   }
 
   private void hole(Request request, int flags, long offset, int length) {
-    chunk(staging, request, flags, Nbd.REPLY_TYPE_OFFSET_HOLE, Long.BYTES + Integer.BYTES);
+    chunk(
+        staging,
+        request,
+        flags,
+        NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE,
+        Long.BYTES + Integer.BYTES);
     staging.putLong(offset).putInt(length);
   }
 
-  private void status(Reply.Status status) {
+  private void status(NbdRequestResult.Status status) {
     ImmutableLongArray descriptors = status.descriptors();
     boolean extended = headers == Headers.EXTENDED;
     int payload =
         extended
             ? 2 * Integer.BYTES + descriptors.length() * Long.BYTES
             : Integer.BYTES + descriptors.length() * Integer.BYTES;
-    int bytes = payload + Nbd.EXTENDED_REPLY_BYTES;
+    int bytes = payload + NbdProtocolConstants.EXTENDED_REPLY_BYTES;
     boolean isShort = bytes <= SHORT_BYTES;
     ByteBuffer part = isShort ? staging : ByteBuffer.allocate(bytes);
-    int type = extended ? Nbd.REPLY_TYPE_BLOCK_STATUS_EXT : Nbd.REPLY_TYPE_BLOCK_STATUS;
-    chunk(part, status.request(), Nbd.REPLY_FLAG_DONE, type, payload);
+    int type =
+        extended
+            ? NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS_EXT
+            : NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS;
+    chunk(part, status.request(), NbdProtocolConstants.REPLY_FLAG_DONE, type, payload);
     part.putInt(contextId);
     if (extended) {
       part.putInt(descriptors.length() / 2);
@@ -160,12 +178,15 @@ final class ReplyBatch implements OutgoingMessageQueue.BatchEncoder<Reply> {
   }
 
   private static void simple(ByteBuffer into, Request request, int error) {
-    into.putInt(Nbd.SIMPLE_REPLY_MAGIC).putInt(error).putLong(request.cookie());
+    into.putInt(NbdProtocolConstants.SIMPLE_REPLY_MAGIC).putInt(error).putLong(request.cookie());
   }
 
   private void chunk(ByteBuffer into, Request request, int flags, int type, int length) {
     boolean extended = headers == Headers.EXTENDED;
-    into.putInt(extended ? Nbd.EXTENDED_REPLY_MAGIC : Nbd.STRUCTURED_REPLY_MAGIC)
+    into.putInt(
+            extended
+                ? NbdProtocolConstants.EXTENDED_REPLY_MAGIC
+                : NbdProtocolConstants.STRUCTURED_REPLY_MAGIC)
         .putShort((short) flags)
         .putShort((short) type)
         .putLong(request.cookie());

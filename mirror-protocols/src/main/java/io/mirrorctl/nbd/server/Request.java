@@ -1,6 +1,6 @@
 package io.mirrorctl.nbd.server;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
@@ -51,6 +51,8 @@ record Request(
   /** Returns whether the request modifies the device's contents. */
   boolean modifies() {
     return fault == null
-        && (type == Nbd.CMD_WRITE || type == Nbd.CMD_TRIM || type == Nbd.CMD_WRITE_ZEROES);
+        && (type == NbdProtocolConstants.CMD_WRITE
+            || type == NbdProtocolConstants.CMD_TRIM
+            || type == NbdProtocolConstants.CMD_WRITE_ZEROES);
   }
 }

@@ -2,9 +2,9 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.RetryElsewhereException;
+import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 
 /**
@@ -16,11 +16,11 @@ import java.io.IOException;
 record RequestError(int error, String text) {
 
   static RequestError invalid(String text) {
-    return new RequestError(Nbd.EINVAL, text);
+    return new RequestError(NbdProtocolConstants.EINVAL, text);
   }
 
   static final RequestError SHUTDOWN =
-      new RequestError(Nbd.ESHUTDOWN, "the export is being closed");
+      new RequestError(NbdProtocolConstants.ESHUTDOWN, "the export is being closed");
 
   /**
    * Returns the error for a lack of memory. A client that has an array attached gets ESHUTDOWN,
@@ -28,7 +28,9 @@ record RequestError(int error, String text) {
    */
   static RequestError outOfMemory(DiskClientIdentity client) {
     return new RequestError(
-        client instanceof DiskClientIdentity.Attached ? Nbd.ESHUTDOWN : Nbd.ENOMEM,
+        client instanceof DiskClientIdentity.Attached
+            ? NbdProtocolConstants.ESHUTDOWN
+            : NbdProtocolConstants.ENOMEM,
         "the server is out of memory");
   }
 
@@ -38,23 +40,25 @@ record RequestError(int error, String text) {
    */
   static RequestError of(IOException e, Request request, DiskClientIdentity client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();
-    if (e instanceof RetryElsewhereException) {
-      return new RequestError(Nbd.ESHUTDOWN, text);
+    if (e instanceof RetryOnAnyNodeException) {
+      return new RequestError(NbdProtocolConstants.ESHUTDOWN, text);
     }
     int error =
         switch (DeviceException.kindOf(e)) {
-          case IoFailure.NO_SPACE -> Nbd.ENOSPC;
-          case IoFailure.READ_ONLY -> Nbd.EPERM;
-          case IoFailure.INVALID -> Nbd.EINVAL;
-          case IoFailure.CLOSED -> Nbd.ESHUTDOWN;
+          case IoFailure.NO_SPACE -> NbdProtocolConstants.ENOSPC;
+          case IoFailure.READ_ONLY -> NbdProtocolConstants.EPERM;
+          case IoFailure.INVALID -> NbdProtocolConstants.EINVAL;
+          case IoFailure.CLOSED -> NbdProtocolConstants.ESHUTDOWN;
           // The NBD protocol allows ENOTSUP only in the reply to a fast zero request.
           case IoFailure.NOT_SUPPORTED ->
-              request.has(Nbd.CMD_FLAG_FAST_ZERO) ? Nbd.ENOTSUP : Nbd.EINVAL;
+              request.has(NbdProtocolConstants.CMD_FLAG_FAST_ZERO)
+                  ? NbdProtocolConstants.ENOTSUP
+                  : NbdProtocolConstants.EINVAL;
           case GONE, TIMEOUT ->
               client instanceof DiskClientIdentity.Attached
-                  ? Nbd.ESHUTDOWN
-                  : Nbd.EIO; // ESHUTDOWN makes an attached client wait and retry.
-          case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> Nbd.EIO;
+                  ? NbdProtocolConstants.ESHUTDOWN
+                  : NbdProtocolConstants.EIO; // ESHUTDOWN makes an attached client wait and retry.
+          case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> NbdProtocolConstants.EIO;
         };
     return new RequestError(error, text);
   }

@@ -2,12 +2,12 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.server.HandshakeResult.Headers;
-import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.ConnectionInputBuffer;
+import io.mirrorctl.net.MessageTransferTimeout;
+import io.mirrorctl.net.PayloadMemoryLimiter;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
@@ -30,8 +30,8 @@ final class RequestReader {
   private final Headers headers;
   private final RequestValidator rules;
   private final AlignedBuffers memory;
-  private final ByteBudget.Share share;
-  private final StallTimer patience;
+  private final PayloadMemoryLimiter.Share share;
+  private final MessageTransferTimeout patience;
   private final DiskClientIdentity client;
 
   /** Whether {@link #awaitsRest} has started the stall timer. */
@@ -47,8 +47,8 @@ final class RequestReader {
       Headers headers,
       RequestValidator rules,
       AlignedBuffers memory,
-      ByteBudget.Share share,
-      StallTimer patience,
+      PayloadMemoryLimiter.Share share,
+      MessageTransferTimeout patience,
       DiskClientIdentity client) {
     this.input = input;
     this.headers = headers;
@@ -144,13 +144,15 @@ final class RequestReader {
     int type = Short.toUnsignedInt(header.getShort());
     var request =
         new Request(
-            extended && type == Nbd.CMD_WRITE ? flags & ~Nbd.CMD_FLAG_PAYLOAD_LEN : flags,
+            extended && type == NbdProtocolConstants.CMD_WRITE
+                ? flags & ~NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN
+                : flags,
             type,
             header.getLong(),
             header.getLong(),
             length(header, begin + 24));
     header.position(begin + headers.requestBytes());
-    if (type == Nbd.CMD_DISC) {
+    if (type == NbdProtocolConstants.CMD_DISC) {
       return request;
     }
     RequestError fault = rules.check(request);
@@ -172,13 +174,15 @@ final class RequestReader {
       }
       share.take(reserved);
     }
-    return request.type() == Nbd.CMD_WRITE
+    return request.type() == NbdProtocolConstants.CMD_WRITE
         ? write(request, reserved)
         : request.holding(null, reserved);
   }
 
   private int magic() {
-    return headers == Headers.EXTENDED ? Nbd.EXTENDED_REQUEST_MAGIC : Nbd.REQUEST_MAGIC;
+    return headers == Headers.EXTENDED
+        ? NbdProtocolConstants.EXTENDED_REQUEST_MAGIC
+        : NbdProtocolConstants.REQUEST_MAGIC;
   }
 
   /**
@@ -188,9 +192,9 @@ final class RequestReader {
    */
   private long payload(ByteBuffer header, int at) {
     boolean hasPayload =
-        header.getShort(at + 6) == Nbd.CMD_WRITE
+        header.getShort(at + 6) == NbdProtocolConstants.CMD_WRITE
             || (headers == Headers.EXTENDED
-                && (header.getShort(at + 4) & Nbd.CMD_FLAG_PAYLOAD_LEN) != 0);
+                && (header.getShort(at + 4) & NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN) != 0);
     return hasPayload ? length(header, at + 24) : 0;
   }
 
@@ -202,8 +206,9 @@ final class RequestReader {
 
   private static int memoryOf(Request request) {
     return switch (request.type()) {
-      case Nbd.CMD_WRITE, Nbd.CMD_READ -> (int) request.length();
-      case Nbd.CMD_CACHE -> (int) Math.min(request.length(), NbdCommandExecutor.CACHE_STEP);
+      case NbdProtocolConstants.CMD_WRITE, NbdProtocolConstants.CMD_READ -> (int) request.length();
+      case NbdProtocolConstants.CMD_CACHE ->
+          (int) Math.min(request.length(), NbdCommandExecutor.CACHE_STEP);
       default -> 0;
     };
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -24,31 +24,39 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
     long length = request.length();
     int allowed =
         switch (type) {
-          case Nbd.CMD_READ -> offered(Nbd.FLAG_SEND_DF) ? Nbd.CMD_FLAG_DF : 0;
-          case Nbd.CMD_WRITE, Nbd.CMD_FLUSH, Nbd.CMD_TRIM, Nbd.CMD_CACHE -> 0;
-          case Nbd.CMD_WRITE_ZEROES ->
-              Nbd.CMD_FLAG_NO_HOLE
-                  | (offered(Nbd.FLAG_SEND_FAST_ZERO) ? Nbd.CMD_FLAG_FAST_ZERO : 0);
-          case Nbd.CMD_BLOCK_STATUS -> Nbd.CMD_FLAG_REQ_ONE;
+          case NbdProtocolConstants.CMD_READ ->
+              offered(NbdProtocolConstants.FLAG_SEND_DF) ? NbdProtocolConstants.CMD_FLAG_DF : 0;
+          case NbdProtocolConstants.CMD_WRITE,
+              NbdProtocolConstants.CMD_FLUSH,
+              NbdProtocolConstants.CMD_TRIM,
+              NbdProtocolConstants.CMD_CACHE ->
+              0;
+          case NbdProtocolConstants.CMD_WRITE_ZEROES ->
+              NbdProtocolConstants.CMD_FLAG_NO_HOLE
+                  | (offered(NbdProtocolConstants.FLAG_SEND_FAST_ZERO)
+                      ? NbdProtocolConstants.CMD_FLAG_FAST_ZERO
+                      : 0);
+          case NbdProtocolConstants.CMD_BLOCK_STATUS -> NbdProtocolConstants.CMD_FLAG_REQ_ONE;
           default -> -1;
         };
     if (allowed < 0) {
       return RequestError.invalid("unknown command " + type);
     }
-    int unknown = request.flags() & ~(allowed | Nbd.CMD_FLAG_FUA);
+    int unknown = request.flags() & ~(allowed | NbdProtocolConstants.CMD_FLAG_FUA);
     if (unknown != 0) {
       return RequestError.invalid("command %d does not take flags 0x%x".formatted(type, unknown));
     }
     return switch (type) {
-      case Nbd.CMD_FLUSH ->
+      case NbdProtocolConstants.CMD_FLUSH ->
           offset == 0 && length == 0
               ? null
               : RequestError.invalid(
                   "a flush covers the whole export; offset and length must be 0");
-      case Nbd.CMD_WRITE -> change(type, offset, length, true);
-      case Nbd.CMD_WRITE_ZEROES -> change(type, offset, length, true);
-      case Nbd.CMD_TRIM -> change(type, offset, length, offered(Nbd.FLAG_SEND_TRIM));
-      case Nbd.CMD_BLOCK_STATUS -> {
+      case NbdProtocolConstants.CMD_WRITE -> change(type, offset, length, true);
+      case NbdProtocolConstants.CMD_WRITE_ZEROES -> change(type, offset, length, true);
+      case NbdProtocolConstants.CMD_TRIM ->
+          change(type, offset, length, offered(NbdProtocolConstants.FLAG_SEND_TRIM));
+      case NbdProtocolConstants.CMD_BLOCK_STATUS -> {
         if (!allocation) {
           yield RequestError.invalid("block status was requested without a selected context");
         }
@@ -56,13 +64,13 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
             ? RequestError.invalid("block status was requested for an empty range")
             : range(type, offset, length);
       }
-      default -> range(type, offset, length, request.has(Nbd.CMD_FLAG_DF));
+      default -> range(type, offset, length, request.has(NbdProtocolConstants.CMD_FLAG_DF));
     };
   }
 
   private @Nullable RequestError change(int type, long offset, long length, boolean offered) {
-    if (offered(Nbd.FLAG_READ_ONLY)) {
-      return new RequestError(Nbd.EPERM, "the export is read-only");
+    if (offered(NbdProtocolConstants.FLAG_READ_ONLY)) {
+      return new RequestError(NbdProtocolConstants.EPERM, "the export is read-only");
     }
     return offered
         ? range(type, offset, length)
@@ -74,18 +82,19 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
   }
 
   private @Nullable RequestError range(int type, long offset, long length, boolean dontFragment) {
-    if ((type == Nbd.CMD_READ || type == Nbd.CMD_WRITE)
+    if ((type == NbdProtocolConstants.CMD_READ || type == NbdProtocolConstants.CMD_WRITE)
         && Long.compareUnsigned(length, maxRequest) > 0) {
       return new RequestError(
-          dontFragment ? Nbd.EOVERFLOW : Nbd.EINVAL,
+          dontFragment ? NbdProtocolConstants.EOVERFLOW : NbdProtocolConstants.EINVAL,
           "%s bytes in one request; at most %d are allowed"
               .formatted(Long.toUnsignedString(length), maxRequest));
     }
     long size = device.sizeBytes();
     if (offset < 0 || length < 0 || offset > size || length > size - offset) {
-      boolean writes = type == Nbd.CMD_WRITE || type == Nbd.CMD_WRITE_ZEROES;
+      boolean writes =
+          type == NbdProtocolConstants.CMD_WRITE || type == NbdProtocolConstants.CMD_WRITE_ZEROES;
       return new RequestError(
-          writes ? Nbd.ENOSPC : Nbd.EINVAL,
+          writes ? NbdProtocolConstants.ENOSPC : NbdProtocolConstants.EINVAL,
           "%s bytes at offset %s reach beyond the export of %d bytes"
               .formatted(Long.toUnsignedString(length), Long.toUnsignedString(offset), size));
     }
@@ -100,7 +109,7 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
 
   /** Returns whether the client has read-only access. */
   boolean isReadOnly() {
-    return offered(Nbd.FLAG_READ_ONLY);
+    return offered(NbdProtocolConstants.FLAG_READ_ONLY);
   }
 
   private boolean offered(int flag) {

@@ -2,11 +2,11 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
-import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
@@ -62,7 +62,7 @@ final class ServerTls {
    *
    * @throws ProtocolViolation if the handshake fails
    */
-  Transport accept(PeerSocket line) throws IOException {
+  BlockingByteStream accept(PeerSocket line) throws IOException {
     SSLContext from = context();
     SSLEngine engine = from.createSSLEngine();
     engine.setUseClientMode(false);

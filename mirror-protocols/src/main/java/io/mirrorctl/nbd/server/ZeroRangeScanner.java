@@ -34,10 +34,10 @@ final class ZeroRangeScanner {
   /**
    * Splits the buffer, from position 0 to its limit, into consecutive runs of data and of zeroes.
    */
-  static List<Reply.Run> of(ByteBuffer data) {
+  static List<NbdRequestResult.Run> of(ByteBuffer data) {
     MemorySegment segment = MemorySegment.ofBuffer(data);
     int length = data.limit();
-    List<Reply.Run> runs = List.of();
+    List<NbdRequestResult.Run> runs = List.of();
     int dataFrom = 0;
     int at = 0;
     while (at < length) {
@@ -48,18 +48,18 @@ final class ZeroRangeScanner {
           runs = new ArrayList<>();
         }
         if (at > dataFrom) {
-          runs.add(new Reply.Run(dataFrom, at - dataFrom, false));
+          runs.add(new NbdRequestResult.Run(dataFrom, at - dataFrom, false));
         }
-        runs.add(new Reply.Run(at, zero, true));
+        runs.add(new NbdRequestResult.Run(at, zero, true));
         dataFrom = at + zero;
       }
       at += Math.max(zero, PAGE);
     }
     if (runs.isEmpty()) {
-      return List.of(new Reply.Run(0, length, false));
+      return List.of(new NbdRequestResult.Run(0, length, false));
     }
     if (dataFrom < length) {
-      runs.add(new Reply.Run(dataFrom, length - dataFrom, false));
+      runs.add(new NbdRequestResult.Run(dataFrom, length - dataFrom, false));
     }
     return runs;
   }

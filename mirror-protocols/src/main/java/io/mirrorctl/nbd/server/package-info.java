@@ -1,8 +1,9 @@
 /**
- * The NBD server. {@link NbdServer} accepts a {@link Connection}. After the {@link Negotiation}, a
- * {@link Session} reads requests, executes them on the device of an {@link Export}, and sends the
- * replies. {@link DiskFencingEnforcer} decides which clients may use the disk of a disk server, and
- * {@link AttachedClient} decides which host may have an array attached.
+ * The NBD server. {@link NbdServer} accepts a {@link Connection}. After the {@link
+ * NbdServerHandshake}, a {@link NbdTransmissionSession} reads requests, executes them on the device
+ * of an {@link Export}, and sends the replies. {@link DiskFencingEnforcer} decides which clients
+ * may use the disk of a disk server, and {@link AttachedClient} decides which host may have an
+ * array attached.
  *
  * <p>Not API: may change in any release.
  */

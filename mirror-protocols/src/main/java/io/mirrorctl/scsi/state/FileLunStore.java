@@ -14,7 +14,7 @@ import java.util.Optional;
 /**
  * A store that keeps a unit's record in a file. The format is defined in docs/reference/formats.md.
  */
-public final class FileLunStore implements LunStore {
+public final class FileLunStore implements LunRecordStore {
   private final Path file;
 
   public FileLunStore(Path file) {

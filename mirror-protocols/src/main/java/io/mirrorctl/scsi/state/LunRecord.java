@@ -19,12 +19,12 @@ import java.util.function.LongPredicate;
 public record LunRecord(
     long version,
     long identity,
-    ModeSettings modes,
-    ModeSettings savedModes,
+    ModePageSettings modes,
+    ModePageSettings savedModes,
     Optional<SanitizeState> sanitizing,
     Reservations reservations,
     SessionReservations holds,
-    HeadRoles roles,
+    LunMasterAssignment roles,
     Change change) {
 
   private static final Change START = new Change(Cause.START, Optional.empty());
@@ -77,12 +77,12 @@ public record LunRecord(
     return new LunRecord(
         1,
         identity,
-        ModeSettings.DEFAULT,
-        ModeSettings.DEFAULT,
+        ModePageSettings.DEFAULT,
+        ModePageSettings.DEFAULT,
         Optional.empty(),
         Reservations.NONE,
         SessionReservations.NONE,
-        HeadRoles.NONE,
+        LunMasterAssignment.NONE,
         START);
   }
 
@@ -102,7 +102,7 @@ public record LunRecord(
    * non-persistent state have equal results.
    */
   LunRecord persistentState() {
-    HeadRoles unled = roles.withMaster(Optional.empty());
+    LunMasterAssignment unled = roles.withMaster(Optional.empty());
     return new LunRecord(
         0,
         identity,
@@ -132,7 +132,7 @@ public record LunRecord(
         .with(roles.withMaster(roles.master().filter(one -> !gone.test(one.head()))));
   }
 
-  public LunRecord with(ModeSettings now, ModeSettings saved) {
+  public LunRecord with(ModePageSettings now, ModePageSettings saved) {
     return new LunRecord(
         version, identity, now, saved, sanitizing, reservations, holds, roles, change);
   }
@@ -152,7 +152,7 @@ public record LunRecord(
         version, identity, modes, savedModes, sanitizing, reservations, now, roles, change);
   }
 
-  public LunRecord with(HeadRoles now) {
+  public LunRecord with(LunMasterAssignment now) {
     return new LunRecord(
         version, identity, modes, savedModes, sanitizing, reservations, holds, now, change);
   }
@@ -161,7 +161,7 @@ public record LunRecord(
    * Applies a transition. Returns the next version, or this record if nothing changed. A reset
    * always produces a new version.
    */
-  LunRecord changed(Change why, LunState.Transition to) throws ScsiStatusException {
+  LunRecord changed(Change why, LunRecordAccessor.Transition to) throws ScsiStatusException {
     LunRecord now = to.of(this);
     return why.cause() != Cause.RESET && now.equals(this) ? this : now.next(why);
   }

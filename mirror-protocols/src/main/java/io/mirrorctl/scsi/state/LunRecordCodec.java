@@ -61,7 +61,7 @@ public final class LunRecordCodec {
     holds.reserved().ifPresent(who -> text.line(RESERVED, words(who)));
     holds.preventing().forEach(who -> text.line(PREVENTING, words(who)));
     holds.ejected().ifPresent(who -> text.line(EJECTED, words(who)));
-    HeadRoles roles = record.roles();
+    LunMasterAssignment roles = record.roles();
     roles.preferred().ifPresent(group -> text.line(PREFERRED, group));
     roles.master().ifPresent(who -> text.line(MASTER, who.group(), hex(who.head())));
     Change change = record.change();
@@ -69,7 +69,7 @@ public final class LunRecordCodec {
     return text.toString();
   }
 
-  private static String words(ModeSettings modes) {
+  private static String words(ModePageSettings modes) {
     return "%s %s".formatted(modes.descriptorSense(), modes.writeProtected());
   }
 
@@ -151,15 +151,15 @@ public final class LunRecordCodec {
             lines.optional(RESERVED, 6, LunRecordCodec::session),
             ImmutableSet.copyOf(lines.all(PREVENTING, 6, LunRecordCodec::session)),
             lines.optional(EJECTED, 6, LunRecordCodec::session)),
-        new HeadRoles(
+        new LunMasterAssignment(
             lines.optional(PREFERRED, 1, words -> Integer.valueOf(words.getFirst())),
             lines.optional(MASTER, 2, LunRecordCodec::master)),
         change(lines));
   }
 
-  private static ModeSettings modes(TextRecordReader lines, String key) {
+  private static ModePageSettings modes(TextRecordReader lines, String key) {
     List<String> words = lines.words(key, 2);
-    return new ModeSettings(flag(words.get(0)), flag(words.get(1)));
+    return new ModePageSettings(flag(words.get(0)), flag(words.get(1)));
   }
 
   private static SanitizeState sanitizing(List<String> words) {
@@ -199,8 +199,8 @@ public final class LunRecordCodec {
             : Optional.of(registrant(lines.exactly(5, words).subList(1, 5))));
   }
 
-  private static HeadRoles.Master master(List<String> words) {
-    return new HeadRoles.Master(Integer.parseInt(words.get(0)), hex(words.get(1)));
+  private static LunMasterAssignment.Master master(List<String> words) {
+    return new LunMasterAssignment.Master(Integer.parseInt(words.get(0)), hex(words.get(1)));
   }
 
   private static Change change(TextRecordReader lines) {

@@ -11,7 +11,7 @@ import java.util.function.BiConsumer;
 
 /**
  * One head's copy of a LUN record, together with the admission of the commands that are checked
- * against the record. The head's {@link LunGate} keeps the copy up to date.
+ * against the record. The head's {@link LunAdmissionGate} keeps the copy up to date.
  *
  * <p>Threading: any thread may read the copy. Only one thread at a time may drain, change and open
  * the copy.
@@ -27,10 +27,10 @@ public final class LunRecordReplica {
     KNOWN
   }
 
-  private final LunStore store;
+  private final LunRecordStore store;
   private final Env env;
   private final CommandQuiesceGate commands;
-  private final Turns changes;
+  private final FairTimedMutex changes;
   private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
 
   /**
@@ -51,12 +51,12 @@ public final class LunRecordReplica {
    *
    * @param identity the identity of the unit until its record is known
    */
-  public LunRecordReplica(LunStore store, long identity, Env env) {
+  public LunRecordReplica(LunRecordStore store, long identity, Env env) {
     this.store = store;
     this.env = env;
     this.record = LunRecord.first(identity);
     this.commands = new CommandQuiesceGate(env);
-    this.changes = new Turns(env);
+    this.changes = new FairTimedMutex(env);
   }
 
   public LunRecord record() {
@@ -78,13 +78,13 @@ public final class LunRecordReplica {
 
   /**
    * Returns the lock that serializes this head's changes of the record. This lock is acquired
-   * before any lock of the {@link LunGate}.
+   * before any lock of the {@link LunAdmissionGate}.
    */
-  public Turns changes() {
+  public FairTimedMutex changes() {
     return changes;
   }
 
-  LunStore store() {
+  LunRecordStore store() {
     return store;
   }
 
@@ -186,7 +186,8 @@ public final class LunRecordReplica {
    * Stores and publishes the next version, unless the transition changes nothing. Returns the
    * resulting record.
    */
-  LunRecord change(Change why, LunState.Transition to) throws ScsiStatusException, IOException {
+  LunRecord change(Change why, LunRecordAccessor.Transition to)
+      throws ScsiStatusException, IOException {
     recordLock.lock();
     try {
       LunRecord next = record.changed(why, to);
@@ -216,7 +217,7 @@ public final class LunRecordReplica {
     }
   }
 
-  /** See {@link LunState#adoptNewer}. */
+  /** See {@link LunRecordAccessor#adoptNewer}. */
   void continueWith(LunRecord newer) throws IOException {
     recordLock.lock();
     try {

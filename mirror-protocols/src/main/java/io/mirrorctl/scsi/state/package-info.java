@@ -1,8 +1,8 @@
 /**
  * The state of a logical unit that all its nodes share: reservations, mode settings, sanitize
- * progress and the roles of the nodes. {@link LunRecord} is that state, {@link LunStore} persists
- * it, and {@link LunState} orders its changes against running commands. This package does not know
- * the commands.
+ * progress and the roles of the nodes. {@link LunRecord} is that state, {@link LunRecordStore}
+ * persists it, and {@link LunRecordAccessor} orders its changes against running commands. This
+ * package does not know the commands.
  *
  * <p>Not API: may change in any release.
  */

@@ -6,13 +6,13 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.ha.link.LinkHandshake.Hello;
+import io.mirrorctl.ha.link.InterlinkHandshake.Hello;
 import io.mirrorctl.nbd.Certificates;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
-import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -81,7 +81,7 @@ class HostileHeadsTest {
   }
 
   /** Connects with a valid certificate, waiting until the head accepts another connection. */
-  private Transport dialWithCertificate() throws IOException {
+  private BlockingByteStream dialWithCertificate() throws IOException {
     var tls = new LinkTls(TestHead.config(certificates, "n1"));
     return await()
         .pollDelay(Duration.ZERO)
@@ -91,9 +91,10 @@ class HostileHeadsTest {
             Objects::nonNull);
   }
 
-  private static LinkHandshake handshake(Transport transport) {
-    ByteBuffer memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    return new LinkHandshake(transport, new ConnectionInputBuffer(transport, memory));
+  private static InterlinkHandshake handshake(BlockingByteStream transport) {
+    ByteBuffer memory =
+        ByteBuffer.allocate(2 * InterlinkFrameHeader.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    return new InterlinkHandshake(transport, new ConnectionInputBuffer(transport, memory));
   }
 
   /**
@@ -128,7 +129,7 @@ class HostileHeadsTest {
   private void assertRefused(Hello other, Hello expected, String why) {
     await()
         .untilAsserted(() -> {
-          Transport transport = dialWithCertificate();
+          BlockingByteStream transport = dialWithCertificate();
           try {
             assertThatThrownBy(() -> handshake(transport).agree(true, other, expected))
                 .hasMessage("the other head reports that " + why);
@@ -169,7 +170,7 @@ class HostileHeadsTest {
       door.setEnabledProtocols(new String[] {"TLSv1.2"});
       dials.other =
           Optional.of(
-              new LinkPeer(2, "n2", 12, new Endpoint.Tcp("127.0.0.1", door.getLocalPort())));
+              new InterlinkPeer(2, "n2", 12, new Endpoint.Tcp("127.0.0.1", door.getLocalPort())));
       try (var socket = (SSLSocket) door.accept()) {
         assertThatThrownBy(socket::startHandshake).isInstanceOf(SSLException.class);
       }
@@ -185,8 +186,8 @@ class HostileHeadsTest {
   void eachThingInWhichHeadsDifferIsRefusedByName() throws IOException {
     Hello expected = Hello.of(TestHead.peer(2), TestHead.TERMS);
     Hello right = Hello.of(TestHead.peer(1), TestHead.TERMS);
-    for (Record terms : LinkCompatibilitySettingsTest.terms().toList()) {
-      Hello other = Hello.of(TestHead.peer(1), (LinkCompatibilitySettings) terms);
+    for (Record terms : InterlinkCompatibilitySettingsTest.terms().toList()) {
+      Hello other = Hello.of(TestHead.peer(1), (InterlinkCompatibilitySettings) terms);
       String why = "the heads differ in " + right.firstDifference(other).orElseThrow();
       assertRefused(other, expected, why);
     }
@@ -199,7 +200,7 @@ class HostileHeadsTest {
     for (int seed = 0; seed < 20; seed++) {
       byte[] garbage = new byte[new Random(seed).nextInt(2000)];
       new Random(seed).nextBytes(garbage);
-      Transport transport = dialWithCertificate();
+      BlockingByteStream transport = dialWithCertificate();
       try {
         transport.write(ByteBuffer.wrap(garbage));
         transport.close();
@@ -225,12 +226,13 @@ class HostileHeadsTest {
   }
 
   /** Connects and sends a head's greeting, and then sends nothing more. */
-  private Transport dialAndSayHello() throws IOException {
-    Transport transport = dialWithCertificate();
+  private BlockingByteStream dialAndSayHello() throws IOException {
+    BlockingByteStream transport = dialWithCertificate();
     byte[] hello = Hello.of(TestHead.peer(1), TestHead.TERMS).encode();
     ByteBuffer out =
-        ByteBuffer.allocate(Frame.HEADER_BYTES + hello.length).order(ByteOrder.LITTLE_ENDIAN);
-    new Frame(Frame.Kind.HELLO, true, hello.length, 0).write(out);
+        ByteBuffer.allocate(InterlinkFrameHeader.HEADER_BYTES + hello.length)
+            .order(ByteOrder.LITTLE_ENDIAN);
+    new InterlinkFrameHeader(InterlinkFrameHeader.Kind.HELLO, true, hello.length, 0).write(out);
     transport.write(out.put(hello).flip());
     return transport;
   }
@@ -238,7 +240,7 @@ class HostileHeadsTest {
   @Tag("slow")
   @Test
   void aPeerThatFallsSilentIsDisconnected() throws IOException {
-    List<Transport> halfOpen = List.of(dialWithCertificate(), dialAndSayHello());
+    List<BlockingByteStream> halfOpen = List.of(dialWithCertificate(), dialAndSayHello());
     List<SocketChannel> silent = new ArrayList<>();
     for (int i = 0; i < 40; i++) {
       silent.add(dial());
@@ -246,7 +248,7 @@ class HostileHeadsTest {
     try (var deaf = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
         var dials = new TestHead(1, certificates)) {
       var at = new Endpoint.Tcp("127.0.0.1", deaf.getLocalPort());
-      dials.other = Optional.of(new LinkPeer(2, "n2", 12, at));
+      dials.other = Optional.of(new InterlinkPeer(2, "n2", 12, at));
       await().until(() -> dials.trouble().equals("no answer for 5 s"));
       assertThat(dials.events).isEmpty();
     }
@@ -254,7 +256,7 @@ class HostileHeadsTest {
       awaitEnd(socket::read);
       socket.close();
     }
-    for (Transport transport : halfOpen) {
+    for (BlockingByteStream transport : halfOpen) {
       awaitEnd(transport::read);
       transport.abort();
     }

@@ -65,7 +65,7 @@ class InterlinkFlapsTest {
     fillPool();
     long idle = AlignedBuffers.shared().idleBytes();
     long before = sockets();
-    List<WeakReference<LinkSession>> sessions = new ArrayList<>();
+    List<WeakReference<InterlinkSession>> sessions = new ArrayList<>();
     try (var commands = new ProxyLoadGenerator(dir);
         var first = new TestHead(1, certificates, commands.first);
         var second = new TestHead(2, certificates, commands.second);
@@ -119,10 +119,13 @@ class InterlinkFlapsTest {
   }
 
   private static void flap(
-      TestHead first, TestHead second, TcpProxy wire, List<WeakReference<LinkSession>> sessions) {
-    Queue<LinkRequestResult> ended = new ConcurrentLinkedQueue<>();
-    LinkSession here = first.connected();
-    LinkSession there = second.connected();
+      TestHead first,
+      TestHead second,
+      TcpProxy wire,
+      List<WeakReference<InterlinkSession>> sessions) {
+    Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
+    InterlinkSession here = first.connected();
+    InterlinkSession there = second.connected();
     sessions.add(new WeakReference<>(here));
     sessions.add(new WeakReference<>(there));
     RemoteBufferHandle full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
@@ -144,8 +147,8 @@ class InterlinkFlapsTest {
     return head.session == null && head.events.getLast().equals("down");
   }
 
-  private static int begins(LinkRequestResult answer) {
-    return answer == LinkRequestResult.WAIT ? 1 : 0;
+  private static int begins(InterlinkRequestResult answer) {
+    return answer == InterlinkRequestResult.WAIT ? 1 : 0;
   }
 
   private static long sockets() throws IOException {

@@ -100,7 +100,7 @@ class LinkCertificatesTest {
     try (var first = new TestHead(1, ours);
         var second = new TestHead(2, ours)) {
       second.meet(first);
-      first.other = Optional.of(new LinkPeer(3, "n3", 12, second.link.address()));
+      first.other = Optional.of(new InterlinkPeer(3, "n3", 12, second.link.address()));
 
       await()
           .untilAsserted(() ->

@@ -10,10 +10,10 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LogicalUnitProperties;
-import io.mirrorctl.scsi.MasterForwardingPath;
+import io.mirrorctl.scsi.LunMasterCommandForwarder;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
@@ -22,7 +22,7 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.Closeable;
 import java.io.IOException;
@@ -71,9 +71,9 @@ final class ProxyLoadGenerator implements Closeable {
   private volatile boolean over;
 
   /** The listeners of the first and the second head. */
-  final CommandProxy first;
+  final ScsiCommandForwarder first;
 
-  final CommandProxy second;
+  final ScsiCommandForwarder second;
 
   /**
    * Creates the heads and the initiators.
@@ -84,9 +84,9 @@ final class ProxyLoadGenerator implements Closeable {
     array = LocalMirror.create(NewArray.of("data", disk(directory, "a"), disk(directory, "b")));
     Env steady = StallTolerantClock.env();
     var env = new Env(steady.ticker(), steady.wallClock(), steady.random(), threads, timer);
-    first = new CommandProxy(_ -> Optional.of(master), env);
-    second = new CommandProxy(_ -> Optional.of(slave), env);
-    LunState state = LunState.open(new NoOpLunStore(), 1, env);
+    first = new ScsiCommandForwarder(_ -> Optional.of(master), env);
+    second = new ScsiCommandForwarder(_ -> Optional.of(slave), env);
+    LunRecordAccessor state = LunRecordAccessor.open(new NoOpLunStore(), 1, env);
     master.map(0, unit(array.device(), state, 1, first, env));
     slave.map(0, unit(new SimDisk("nothing", DISK_BYTES), state, 2, second, env));
   }
@@ -99,11 +99,15 @@ final class ProxyLoadGenerator implements Closeable {
   }
 
   private static LogicalUnit unit(
-      BlockDevice disk, LunState state, int own, MasterForwardingPath proxy, Env env) {
+      BlockDevice disk,
+      LunRecordAccessor state,
+      int own,
+      LunMasterCommandForwarder proxy,
+      Env env) {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, own) {
           @Override
-          public MasterForwardingPath proxy() {
+          public LunMasterCommandForwarder proxy() {
             return proxy;
           }
         };

@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -11,11 +11,11 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LogicalUnitProperties;
-import io.mirrorctl.scsi.MasterForwardingPath.ForwardedCommand;
+import io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
@@ -25,7 +25,7 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.TargetPort;
-import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import io.mirrorctl.scsi.state.Registrant;
@@ -80,8 +80,8 @@ final class ProxySimulation {
   private final Env atMaster;
   private final Env atSlave;
   private final ScsiTarget target = new ScsiTarget(TARGET, 1);
-  private final CommandProxy toSlave;
-  private final CommandProxy toMaster;
+  private final ScsiCommandForwarder toSlave;
+  private final ScsiCommandForwarder toMaster;
   private final long[] acknowledged = new long[INITIATORS];
   private final long[] written = new long[INITIATORS];
   private @Nullable SimulatedWire wire;
@@ -107,14 +107,14 @@ final class ProxySimulation {
     atSlave = slave.threadedEnv();
     still = atMaster.ticker().read();
     host = simulation.node("host").threadedEnv();
-    toSlave = new CommandProxy(_ -> Optional.of(target), atMaster);
-    toMaster = new CommandProxy(_ -> Optional.empty(), atSlave);
+    toSlave = new ScsiCommandForwarder(_ -> Optional.of(target), atMaster);
+    toMaster = new ScsiCommandForwarder(_ -> Optional.empty(), atSlave);
   }
 
   void run() throws IOException {
     var shape =
         new LogicalUnitProperties(new UUID(1, 2), "data", BLOCK, BLOCK, false, false, false);
-    var state = LunState.open(new NoOpLunStore(), 1, atMaster);
+    var state = LunRecordAccessor.open(new NoOpLunStore(), 1, atMaster);
     target.map(
         0,
         new LogicalUnit(
@@ -196,15 +196,17 @@ final class ProxySimulation {
     atSlave.io().execute(() -> serve(atSlave, wire.second, 1, toMaster));
   }
 
-  private void serve(Env env, SimulatedWire.End end, int other, CommandProxy proxy) {
+  private void serve(Env env, SimulatedWire.End end, int other, ScsiCommandForwarder proxy) {
     sleep(env, 500); // This makes the heads ping each other at different times.
-    var memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    var memory =
+        ByteBuffer.allocate(2 * InterlinkFrameHeader.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     var now = DualClockTimestamp.now(env.ticker(), env.wallClock());
     var peer = TestHead.peer(other);
     // If this is false, the other head runs an earlier release.
     boolean isNew = env.random().nextBoolean();
     var session =
-        new LinkSession(env, end, new ConnectionInputBuffer(end, memory), peer, proxy, now, isNew);
+        new InterlinkSession(
+            env, end, new ConnectionInputBuffer(end, memory), peer, proxy, now, isNew);
     var looks =
         env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
     session.run();
@@ -241,7 +243,7 @@ final class ProxySimulation {
       sleep(atMaster, random.nextInt(5) == 0 ? 12_000 : 10);
       ranges[initiator].lock();
       try {
-        ClientLease.check();
+        ClientLivenessLease.check();
         sleep(atMaster, 10);
         long number = from.getLong(from.position());
         check(

@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.Endpoint;
 import java.nio.ByteBuffer;
@@ -25,7 +25,8 @@ public final class SimulatedLink {
    * @param group the tag of its portal group, which equals the node number
    * @param proxy receives the incoming messages
    */
-  public record End(SimulatedNode node, Env env, int group, long incarnation, CommandProxy proxy) {}
+  public record End(
+      SimulatedNode node, Env env, int group, long incarnation, ScsiCommandForwarder proxy) {}
 
   public SimulatedLink(Simulation simulation, End first, End second) {
     this.wire = new SimulatedWire(simulation);
@@ -65,11 +66,12 @@ public final class SimulatedLink {
       } catch (InterruptedException e) {
         throw new AssertionError(e);
       }
-      var memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-      var peer = new LinkPeer(other.group, other.node.name(), other.incarnation, NOWHERE);
+      var memory =
+          ByteBuffer.allocate(2 * InterlinkFrameHeader.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+      var peer = new InterlinkPeer(other.group, other.node.name(), other.incarnation, NOWHERE);
       var now = DualClockTimestamp.now(env.ticker(), env.wallClock());
       var session =
-          new LinkSession(
+          new InterlinkSession(
               env, wire, new ConnectionInputBuffer(wire, memory), peer, head.proxy, now, true);
       var looks =
           env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));

@@ -1,7 +1,7 @@
 package io.mirrorctl.ha.link;
 
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.net.Transport;
+import io.mirrorctl.net.BlockingByteStream;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.ClosedChannelException;
@@ -37,7 +37,7 @@ final class SimulatedWire {
   }
 
   /** One end of the connection. */
-  final class End extends Transport {
+  final class End extends BlockingByteStream {
     private final ReentrantLock lock = new ReentrantLock();
     private final Condition changed = lock.newCondition();
     private final Queue<ByteBuffer> arrived = new ArrayDeque<>();

@@ -7,7 +7,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
-import io.mirrorctl.ha.link.Interlink.LinkView;
+import io.mirrorctl.ha.link.InterlinkConnectionManager.LinkView;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ProtocolViolation;
@@ -28,11 +28,11 @@ import org.jspecify.annotations.Nullable;
  * A test head that records all its notifications, and has its own threads so that they can be
  * counted.
  */
-public final class TestHead implements LinkView, LinkListener, Closeable {
+public final class TestHead implements LinkView, InterlinkMessageListener, Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
-  static final LinkCompatibilitySettings TERMS =
-      new LinkCompatibilitySettings(
+  static final InterlinkCompatibilitySettings TERMS =
+      new InterlinkCompatibilitySettings(
           new UUID(1, 2),
           ImmutableSortedSet.of(TARGET),
           "proxy",
@@ -40,20 +40,21 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
           Duration.ofSeconds(9),
           Duration.ofSeconds(1),
           ImmutableList.of(
-              new LinkCompatibilitySettings.Unit(TARGET, 0, 0x3123L, 1 << 20, 512, 4096, "thin")),
+              new InterlinkCompatibilitySettings.Unit(
+                  TARGET, 0, 0x3123L, 1 << 20, 512, 4096, "thin")),
           ImmutableList.of(
-              new LinkCompatibilitySettings.Port(1, "10.0.0.1:3260"),
-              new LinkCompatibilitySettings.Port(2, "10.0.0.2:3260")));
+              new InterlinkCompatibilitySettings.Port(1, "10.0.0.1:3260"),
+              new InterlinkCompatibilitySettings.Port(2, "10.0.0.2:3260")));
 
   final ThreadPoolExecutor threads = (ThreadPoolExecutor) Executors.newCachedThreadPool();
-  final Interlink link;
+  final InterlinkConnectionManager link;
 
   /** The recorded events: {@code up}, {@code down}, and messages by number and first byte. */
   final List<String> events = new CopyOnWriteArrayList<>();
 
-  volatile LinkCompatibilitySettings terms = TERMS;
-  volatile Optional<LinkPeer> other = Optional.empty();
-  volatile @Nullable LinkSession session;
+  volatile InterlinkCompatibilitySettings terms = TERMS;
+  volatile Optional<InterlinkPeer> other = Optional.empty();
+  volatile @Nullable InterlinkSession session;
 
   /** A task that the reading thread runs after each message. */
   volatile Runnable work = () -> {};
@@ -62,8 +63,8 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   final List<Thread> readers = new CopyOnWriteArrayList<>();
 
   private volatile OptionalLong stoppedAt = OptionalLong.empty();
-  private final LinkPeer self;
-  private final LinkListener also;
+  private final InterlinkPeer self;
+  private final InterlinkMessageListener also;
 
   /** Creates a head with the certificate for its name, n1 or n2. */
   TestHead(int node, Certificates certificates) throws IOException {
@@ -71,7 +72,8 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   /** Creates a head that also forwards all notifications to another listener. */
-  public TestHead(int node, Certificates certificates, LinkListener also) throws IOException {
+  public TestHead(int node, Certificates certificates, InterlinkMessageListener also)
+      throws IOException {
     this(node, config(certificates, "n" + node), also);
   }
 
@@ -79,19 +81,19 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     this(
         node,
         config,
-        new LinkListener() {
+        new InterlinkMessageListener() {
           @Override
-          public void up(LinkSession link) {}
+          public void up(InterlinkSession link) {}
 
           @Override
-          public void received(LinkSession link, long id, ByteBuffer message) {}
+          public void received(InterlinkSession link, long id, ByteBuffer message) {}
 
           @Override
-          public void down(LinkSession link, String why) {}
+          public void down(InterlinkSession link, String why) {}
         });
   }
 
-  private TestHead(int node, LinkConfig config, LinkListener also) throws IOException {
+  private TestHead(int node, LinkConfig config, InterlinkMessageListener also) throws IOException {
     this.also = also;
     Env steady = StallTolerantClock.env();
     Ticker ticker =
@@ -103,7 +105,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
         };
     var env = new Env(ticker, steady.wallClock(), steady.random(), threads, steady.timer());
     self = peer(node);
-    link = Interlink.start(config, this, this, env);
+    link = InterlinkConnectionManager.start(config, this, this, env);
   }
 
   static LinkConfig config(Certificates certificates, String name) {
@@ -115,8 +117,8 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   /** Returns the peer as the cluster knows it, except for its address. */
-  static LinkPeer peer(int node) {
-    return new LinkPeer(node, "n" + node, 10L + node, new Endpoint.Tcp("127.0.0.1", 1));
+  static InterlinkPeer peer(int node) {
+    return new InterlinkPeer(node, "n" + node, 10L + node, new Endpoint.Tcp("127.0.0.1", 1));
   }
 
   /** Introduces another head to this one, at that head's own address. */
@@ -125,12 +127,12 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   public void meet(TestHead head, Endpoint.Tcp at) {
-    LinkPeer peer = head.self;
-    other = Optional.of(new LinkPeer(peer.node(), peer.name(), peer.incarnation(), at));
+    InterlinkPeer peer = head.self;
+    other = Optional.of(new InterlinkPeer(peer.node(), peer.name(), peer.incarnation(), at));
   }
 
   /** Returns the current connection, or waits for the next one. */
-  LinkSession connected() {
+  InterlinkSession connected() {
     await().until(() -> session != null);
     return session;
   }
@@ -165,29 +167,30 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   @Override
-  public LinkPeer self() {
+  public InterlinkPeer self() {
     return self;
   }
 
   @Override
-  public Optional<LinkPeer> other() {
+  public Optional<InterlinkPeer> other() {
     return other;
   }
 
   @Override
-  public LinkCompatibilitySettings terms() {
+  public InterlinkCompatibilitySettings terms() {
     return terms;
   }
 
   @Override
-  public void up(LinkSession now) {
+  public void up(InterlinkSession now) {
     events.add("up");
     also.up(now);
     session = now;
   }
 
   @Override
-  public void received(LinkSession from, long id, ByteBuffer message) throws ProtocolViolation {
+  public void received(InterlinkSession from, long id, ByteBuffer message)
+      throws ProtocolViolation {
     readers.add(Thread.currentThread());
     events.add("message %d %d".formatted(id, message.get(0)));
     also.received(from, id, message);
@@ -196,7 +199,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   @Override
-  public void down(LinkSession was, String why) {
+  public void down(InterlinkSession was, String why) {
     session = null;
     events.add("down");
     also.down(was, why);

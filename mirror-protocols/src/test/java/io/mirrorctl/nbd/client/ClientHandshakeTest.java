@@ -10,8 +10,8 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.fuzz.Mutation;
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.client.RecordedServer.Words;
@@ -78,18 +78,23 @@ class ClientHandshakeTest {
   // ---- Server messages
 
   private static Words fixed() throws IOException {
-    return new Words().greeting(Nbd.FLAG_FIXED_NEWSTYLE | Nbd.FLAG_NO_ZEROES);
+    return new Words()
+        .greeting(NbdProtocolConstants.FLAG_FIXED_NEWSTYLE | NbdProtocolConstants.FLAG_NO_ZEROES);
   }
 
   private static Words withoutChunks() throws IOException {
-    return fixed().reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ERR_UNSUP);
+    return fixed()
+        .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_UNSUP);
   }
 
   private static Words withContext() throws IOException {
     return fixed()
-        .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ACK)
-        .reply(Nbd.OPT_SET_META_CONTEXT, Nbd.REP_META_CONTEXT, context(9, "base:allocation"))
-        .reply(Nbd.OPT_SET_META_CONTEXT, Nbd.REP_ACK);
+        .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ACK)
+        .reply(
+            NbdProtocolConstants.OPT_SET_META_CONTEXT,
+            NbdProtocolConstants.REP_META_CONTEXT,
+            context(9, "base:allocation"))
+        .reply(NbdProtocolConstants.OPT_SET_META_CONTEXT, NbdProtocolConstants.REP_ACK);
   }
 
   private static byte[] context(int id, String name) {
@@ -99,7 +104,7 @@ class ClientHandshakeTest {
 
   private static byte[] export(long size, int flags) {
     return ByteBuffer.allocate(12)
-        .putShort((short) Nbd.INFO_EXPORT)
+        .putShort((short) NbdProtocolConstants.INFO_EXPORT)
         .putLong(size)
         .putShort((short) flags)
         .array();
@@ -107,7 +112,7 @@ class ClientHandshakeTest {
 
   private static byte[] sizes(int minimum, int preferred, int maximum) {
     return ByteBuffer.allocate(14)
-        .putShort((short) Nbd.INFO_BLOCK_SIZE)
+        .putShort((short) NbdProtocolConstants.INFO_BLOCK_SIZE)
         .putInt(minimum)
         .putInt(preferred)
         .putInt(maximum)
@@ -116,9 +121,12 @@ class ClientHandshakeTest {
 
   private static byte[] complete() throws IOException {
     return withContext()
-        .reply(Nbd.OPT_GO, Nbd.REP_INFO, export(SIZE, FLAGS))
-        .reply(Nbd.OPT_GO, Nbd.REP_INFO, sizes(4096, 65_536, 8 << 20))
-        .reply(Nbd.OPT_GO, Nbd.REP_ACK)
+        .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS))
+        .reply(
+            NbdProtocolConstants.OPT_GO,
+            NbdProtocolConstants.REP_INFO,
+            sizes(4096, 65_536, 8 << 20))
+        .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK)
         .bytes();
   }
 
@@ -141,18 +149,18 @@ class ClientHandshakeTest {
   void aServerWithoutGoIsAskedByExportName() throws Exception {
     byte[] recording =
         new Words()
-            .greeting(Nbd.FLAG_FIXED_NEWSTYLE)
-            .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ERR_UNSUP)
-            .reply(Nbd.OPT_GO, Nbd.REP_ERR_UNSUP)
+            .greeting(NbdProtocolConstants.FLAG_FIXED_NEWSTYLE)
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_UNSUP)
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNSUP)
             .word(SIZE)
-            .half(Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH)
+            .half(NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH)
             .bytes();
     byte[] padded = java.util.Arrays.copyOf(recording, recording.length + 124);
     assertThat(negotiate(padded))
         .isEqualTo(
             new NegotiatedExport(
                 SIZE,
-                Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH,
+                NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH,
                 NegotiatedExport.DEFAULT_SIZES,
                 false,
                 OptionalInt.empty(),
@@ -167,17 +175,19 @@ class ClientHandshakeTest {
     refused(
         IoFailure.GONE,
         "may not have it",
-        withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_UNSUP).bytes());
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNSUP)
+            .bytes());
   }
 
   @Test
   void theHandshakeContinuesWithoutARefusedContext() throws Exception {
     byte[] recording =
         fixed()
-            .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ACK)
-            .reply(Nbd.OPT_SET_META_CONTEXT, Nbd.REP_ERR_UNSUP)
-            .reply(Nbd.OPT_GO, Nbd.REP_INFO, export(SIZE, FLAGS))
-            .reply(Nbd.OPT_GO, Nbd.REP_ACK)
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ACK)
+            .reply(NbdProtocolConstants.OPT_SET_META_CONTEXT, NbdProtocolConstants.REP_ERR_UNSUP)
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS))
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK)
             .bytes();
     assertThat(negotiate(recording).allocationContext()).isEmpty();
   }
@@ -188,23 +198,33 @@ class ClientHandshakeTest {
     refused(
         IoFailure.GONE,
         "the server has no export \"disk\"; it says \"no  such thing\"",
-        withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_UNKNOWN, text).bytes());
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNKNOWN, text)
+            .bytes());
     refused(
         IoFailure.READ_ONLY,
         "denies access to",
-        withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_POLICY).bytes());
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_POLICY)
+            .bytes());
     refused(
         IoFailure.GONE,
         "shutting down",
-        withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_SHUTDOWN).bytes());
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_SHUTDOWN)
+            .bytes());
     refused(
         IoFailure.OTHER,
         "with error 8",
-        withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_BLOCK_SIZE_REQD).bytes());
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_BLOCK_SIZE_REQD)
+            .bytes());
     refused(
         IoFailure.NOT_SUPPORTED,
         "nbds://",
-        fixed().reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ERR_TLS_REQD).bytes());
+        fixed()
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_TLS_REQD)
+            .bytes());
   }
 
   @Test
@@ -212,23 +232,33 @@ class ClientHandshakeTest {
     refused(
         IoFailure.NOT_SUPPORTED,
         "oldstyle",
-        new Words().word(Nbd.INIT_MAGIC).word(Nbd.OLDSTYLE_MAGIC).bytes());
-    refused(IoFailure.NOT_SUPPORTED, "too old", new Words().greeting(Nbd.FLAG_NO_ZEROES).bytes());
+        new Words()
+            .word(NbdProtocolConstants.INIT_MAGIC)
+            .word(NbdProtocolConstants.OLDSTYLE_MAGIC)
+            .bytes());
+    refused(
+        IoFailure.NOT_SUPPORTED,
+        "too old",
+        new Words().greeting(NbdProtocolConstants.FLAG_NO_ZEROES).bytes());
     broken("SSH-2.0-OpenSSH_9.2p1 and more".getBytes(UTF_8));
-    broken(new Words().word(Nbd.INIT_MAGIC).word(42).bytes());
+    broken(new Words().word(NbdProtocolConstants.INIT_MAGIC).word(42).bytes());
   }
 
   @Test
   void tlsIsNeverSkippedAndNoDataIsInjectedBeforeIt() throws Exception {
     NbdUri uri = NbdUri.parse(server.uri().toString().replace("nbd+unix", "nbds+unix"));
     assertThatExceptionOfType(DeviceException.class)
-        .isThrownBy(
-            () -> negotiate(fixed().reply(Nbd.OPT_STARTTLS, Nbd.REP_ERR_POLICY).bytes(), uri))
+        .isThrownBy(() ->
+            negotiate(
+                fixed()
+                    .reply(NbdProtocolConstants.OPT_STARTTLS, NbdProtocolConstants.REP_ERR_POLICY)
+                    .bytes(),
+                uri))
         .withMessageContaining("does not support TLS");
     byte[] slipped =
         fixed()
-            .reply(Nbd.OPT_STARTTLS, Nbd.REP_ACK)
-            .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ERR_UNSUP)
+            .reply(NbdProtocolConstants.OPT_STARTTLS, NbdProtocolConstants.REP_ACK)
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ERR_UNSUP)
             .bytes();
     assertThatExceptionOfType(ProtocolViolation.class)
         .isThrownBy(() -> negotiate(slipped, uri))
@@ -237,22 +267,39 @@ class ClientHandshakeTest {
 
   @Test
   void nonsenseIsRefused() throws Exception {
-    broken(fixed().reply(Nbd.OPT_GO, Nbd.REP_ACK).bytes());
-    broken(fixed().reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_SERVER).bytes());
-    broken(withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ACK).bytes());
-    broken(withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_INFO).bytes());
-    broken(withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_INFO, new byte[11]).bytes());
-    broken(withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_INFO, new byte[4225]).bytes());
+    broken(fixed().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK).bytes());
     broken(
         fixed()
-            .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ACK)
-            .reply(Nbd.OPT_SET_META_CONTEXT, Nbd.REP_META_CONTEXT, context(1, "qemu:dirty"))
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_SERVER)
+            .bytes());
+    broken(
+        withoutChunks().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK).bytes());
+    broken(
+        withoutChunks().reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO).bytes());
+    broken(
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, new byte[11])
+            .bytes());
+    broken(
+        withoutChunks()
+            .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, new byte[4225])
+            .bytes());
+    broken(
+        fixed()
+            .reply(NbdProtocolConstants.OPT_STRUCTURED_REPLY, NbdProtocolConstants.REP_ACK)
+            .reply(
+                NbdProtocolConstants.OPT_SET_META_CONTEXT,
+                NbdProtocolConstants.REP_META_CONTEXT,
+                context(1, "qemu:dirty"))
             .bytes());
     byte[] early = complete();
     broken(java.util.Arrays.copyOf(early, early.length + 1));
     ByteBuffer hugeLength = ByteBuffer.allocate(18 + 20);
-    hugeLength.put(fixed().bytes()).putLong(Nbd.OPTION_REPLY_MAGIC);
-    hugeLength.putInt(Nbd.OPT_STRUCTURED_REPLY).putInt(Nbd.REP_ACK).putInt(-1);
+    hugeLength.put(fixed().bytes()).putLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
+    hugeLength
+        .putInt(NbdProtocolConstants.OPT_STRUCTURED_REPLY)
+        .putInt(NbdProtocolConstants.REP_ACK)
+        .putInt(-1);
     broken(hugeLength.array());
   }
 
@@ -260,7 +307,7 @@ class ClientHandshakeTest {
   void endlessRepliesComeToAnEnd() throws Exception {
     Words words = withoutChunks();
     for (int i = 0; i < 1000; i++) {
-      words.reply(Nbd.OPT_GO, Nbd.REP_INFO, export(SIZE, FLAGS));
+      words.reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS));
     }
     assertThatExceptionOfType(ProtocolViolation.class)
         .isThrownBy(() -> negotiate(words.bytes()))
@@ -285,9 +332,13 @@ class ClientHandshakeTest {
     for (int[] numbers : impossible) {
       broken(
           withoutChunks()
-              .reply(Nbd.OPT_GO, Nbd.REP_INFO, export(SIZE, FLAGS))
-              .reply(Nbd.OPT_GO, Nbd.REP_INFO, sizes(numbers[0], numbers[1], numbers[2]))
-              .reply(Nbd.OPT_GO, Nbd.REP_ACK)
+              .reply(
+                  NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_INFO, export(SIZE, FLAGS))
+              .reply(
+                  NbdProtocolConstants.OPT_GO,
+                  NbdProtocolConstants.REP_INFO,
+                  sizes(numbers[0], numbers[1], numbers[2]))
+              .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK)
               .bytes());
     }
   }

@@ -85,7 +85,7 @@ class ClientPartsTest {
           bytes.add(new boolean[] {extent.hole(), extent.zero()});
         }
       }
-      List<Extent> rounded = ExtentRounding.toBlocks(extents, 16);
+      List<Extent> rounded = ExtentBlockAligner.toBlocks(extents, 16);
       int at = 0;
       for (Extent extent : rounded) {
         assertThat(extent.length() % 16).isZero();

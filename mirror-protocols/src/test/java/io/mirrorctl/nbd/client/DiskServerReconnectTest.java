@@ -11,7 +11,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.OtherHost;
 import io.mirrorctl.nbd.RawClient;
@@ -76,8 +76,8 @@ class DiskServerReconnectTest {
 
   private RawClient identified(SessionId session) throws IOException {
     RawClient client = server.identified(node(1, 6));
-    assertThat(client.option(Nbd.OPT_SESSION, session.toBytes()).getLast().type())
-        .isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_SESSION, session.toBytes()).getLast().type())
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -91,7 +91,7 @@ class DiskServerReconnectTest {
 
   private RawClient using(SessionId session) throws IOException {
     RawClient client = identified(session);
-    assertThat(go(client).type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(go(client).type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -109,7 +109,7 @@ class DiskServerReconnectTest {
       lost.receiveAll(); // The server has closed the connection.
       assertThat(answer).isNotDone();
       hold.release();
-      assertThat(answer.get().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(answer.get().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       next.sendWrite(0, 1, 0, block(2));
       assertThat(next.error(1)).isZero();
     }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.BufferedInputStream;
 import java.io.ByteArrayOutputStream;
@@ -47,12 +47,12 @@ import java.util.random.RandomGenerator;
 final class FakeServer implements Closeable {
   /** All flags that this server supports. */
   static final int ALL_FLAGS =
-      Nbd.FLAG_HAS_FLAGS
-          | Nbd.FLAG_SEND_FLUSH
-          | Nbd.FLAG_SEND_FUA
-          | Nbd.FLAG_SEND_TRIM
-          | Nbd.FLAG_SEND_WRITE_ZEROES
-          | Nbd.FLAG_SEND_FAST_ZERO;
+      NbdProtocolConstants.FLAG_HAS_FLAGS
+          | NbdProtocolConstants.FLAG_SEND_FLUSH
+          | NbdProtocolConstants.FLAG_SEND_FUA
+          | NbdProtocolConstants.FLAG_SEND_TRIM
+          | NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES
+          | NbdProtocolConstants.FLAG_SEND_FAST_ZERO;
 
   /** A request as it was received. */
   @SuppressWarnings("ArrayRecordComponent") // Instances are never compared.
@@ -86,7 +86,8 @@ final class FakeServer implements Closeable {
   volatile BlockDevice disk;
   volatile long size;
   volatile int flags = ALL_FLAGS;
-  volatile int handshakeFlags = Nbd.FLAG_FIXED_NEWSTYLE | Nbd.FLAG_NO_ZEROES;
+  volatile int handshakeFlags =
+      NbdProtocolConstants.FLAG_FIXED_NEWSTYLE | NbdProtocolConstants.FLAG_NO_ZEROES;
   volatile boolean knowsGo = true;
   volatile boolean structured = true;
   volatile boolean contexts = true;
@@ -239,74 +240,91 @@ final class FakeServer implements Closeable {
 
   /** Runs the negotiation, and returns whether structured replies are used. */
   private boolean negotiate(DataInputStream in, DataOutputStream out) throws IOException {
-    out.writeLong(Nbd.INIT_MAGIC);
-    out.writeLong(Nbd.OPTION_MAGIC);
+    out.writeLong(NbdProtocolConstants.INIT_MAGIC);
+    out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
     out.writeShort(handshakeFlags);
     in.readInt();
     boolean chunks = false;
     while (true) {
-      if (in.readLong() != Nbd.OPTION_MAGIC) {
+      if (in.readLong() != NbdProtocolConstants.OPTION_MAGIC) {
         throw new IOException("not an option");
       }
       int option = in.readInt();
       in.skipNBytes(in.readInt());
       switch (option) {
-        case Nbd.OPT_STRUCTURED_REPLY -> {
+        case NbdProtocolConstants.OPT_STRUCTURED_REPLY -> {
           chunks = structured;
-          reply(out, option, structured ? Nbd.REP_ACK : Nbd.REP_ERR_UNSUP, new byte[0]);
+          reply(
+              out,
+              option,
+              structured ? NbdProtocolConstants.REP_ACK : NbdProtocolConstants.REP_ERR_UNSUP,
+              new byte[0]);
         }
-        case Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE -> {
-          if (knowsNodes && option == Nbd.OPT_IDENTIFY) {
-            reply(out, option, Nbd.REP_STORAGE, new byte[2 * Long.BYTES]);
+        case NbdProtocolConstants.OPT_IDENTIFY, NbdProtocolConstants.OPT_FENCE -> {
+          if (knowsNodes && option == NbdProtocolConstants.OPT_IDENTIFY) {
+            reply(out, option, NbdProtocolConstants.REP_STORAGE, new byte[2 * Long.BYTES]);
           }
-          reply(out, option, knowsNodes ? Nbd.REP_ACK : Nbd.REP_ERR_UNSUP, new byte[0]);
+          reply(
+              out,
+              option,
+              knowsNodes ? NbdProtocolConstants.REP_ACK : NbdProtocolConstants.REP_ERR_UNSUP,
+              new byte[0]);
         }
-        case Nbd.OPT_SET_META_CONTEXT -> {
+        case NbdProtocolConstants.OPT_SET_META_CONTEXT -> {
           if (contexts) {
-            byte[] name = Nbd.CONTEXT_BASE_ALLOCATION.getBytes(UTF_8);
+            byte[] name = NbdProtocolConstants.CONTEXT_BASE_ALLOCATION.getBytes(UTF_8);
             reply(
                 out,
                 option,
-                Nbd.REP_META_CONTEXT,
+                NbdProtocolConstants.REP_META_CONTEXT,
                 ByteBuffer.allocate(4 + name.length).putInt(CONTEXT_ID).put(name).array());
           }
-          reply(out, option, Nbd.REP_ACK, new byte[0]);
+          reply(out, option, NbdProtocolConstants.REP_ACK, new byte[0]);
         }
-        case Nbd.OPT_GO -> {
+        case NbdProtocolConstants.OPT_GO -> {
           if (knowsGo) {
             go(out);
             return chunks;
           }
-          reply(out, option, Nbd.REP_ERR_UNSUP, new byte[0]);
+          reply(out, option, NbdProtocolConstants.REP_ERR_UNSUP, new byte[0]);
         }
-        case Nbd.OPT_EXPORT_NAME -> {
+        case NbdProtocolConstants.OPT_EXPORT_NAME -> {
           out.writeLong(size);
           out.writeShort(flags);
-          if ((handshakeFlags & Nbd.FLAG_NO_ZEROES) == 0) {
-            out.write(new byte[Nbd.EXPORT_NAME_PADDING]);
+          if ((handshakeFlags & NbdProtocolConstants.FLAG_NO_ZEROES) == 0) {
+            out.write(new byte[NbdProtocolConstants.EXPORT_NAME_PADDING]);
           }
           return chunks;
         }
-        default -> reply(out, option, Nbd.REP_ERR_UNSUP, new byte[0]);
+        default -> reply(out, option, NbdProtocolConstants.REP_ERR_UNSUP, new byte[0]);
       }
     }
   }
 
   private void go(DataOutputStream out) throws IOException {
-    ByteBuffer info = ByteBuffer.allocate(12).putShort((short) Nbd.INFO_EXPORT);
-    reply(out, Nbd.OPT_GO, Nbd.REP_INFO, info.putLong(size).putShort((short) flags).array());
+    ByteBuffer info = ByteBuffer.allocate(12).putShort((short) NbdProtocolConstants.INFO_EXPORT);
+    reply(
+        out,
+        NbdProtocolConstants.OPT_GO,
+        NbdProtocolConstants.REP_INFO,
+        info.putLong(size).putShort((short) flags).array());
     if (sizes.isPresent()) {
-      ByteBuffer block = ByteBuffer.allocate(14).putShort((short) Nbd.INFO_BLOCK_SIZE);
+      ByteBuffer block =
+          ByteBuffer.allocate(14).putShort((short) NbdProtocolConstants.INFO_BLOCK_SIZE);
       block.putInt(sizes.get().minimum()).putInt(sizes.get().preferred());
-      reply(out, Nbd.OPT_GO, Nbd.REP_INFO, block.putInt(sizes.get().maximum()).array());
+      reply(
+          out,
+          NbdProtocolConstants.OPT_GO,
+          NbdProtocolConstants.REP_INFO,
+          block.putInt(sizes.get().maximum()).array());
     }
-    reply(out, Nbd.OPT_GO, Nbd.REP_ACK, new byte[0]);
+    reply(out, NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK, new byte[0]);
   }
 
   static void reply(DataOutputStream out, int option, int type, byte[] data) throws IOException {
     var whole = new ByteArrayOutputStream();
     var one = new DataOutputStream(whole);
-    one.writeLong(Nbd.OPTION_REPLY_MAGIC);
+    one.writeLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
     one.writeInt(option);
     one.writeInt(type);
     one.writeInt(data.length);
@@ -318,7 +336,7 @@ final class FakeServer implements Closeable {
 
   private void transmit(DataInputStream in, Answers out, ExecutorService pool) throws IOException {
     while (true) {
-      if (in.readInt() != Nbd.REQUEST_MAGIC) {
+      if (in.readInt() != NbdProtocolConstants.REQUEST_MAGIC) {
         throw new IOException("not a request");
       }
       int requestFlags = in.readUnsignedShort();
@@ -326,8 +344,8 @@ final class FakeServer implements Closeable {
       long cookie = in.readLong();
       long offset = in.readLong();
       int length = in.readInt();
-      byte[] data = command == Nbd.CMD_WRITE ? in.readNBytes(length) : new byte[0];
-      if (command == Nbd.CMD_DISC) {
+      byte[] data = command == NbdProtocolConstants.CMD_WRITE ? in.readNBytes(length) : new byte[0];
+      if (command == NbdProtocolConstants.CMD_DISC) {
         goodbyes.incrementAndGet();
         return;
       }
@@ -353,47 +371,47 @@ final class FakeServer implements Closeable {
   void carryOut(Request request, Answers out) throws IOException {
     BlockDevice now = disk;
     Set<WriteOption> options = EnumSet.noneOf(WriteOption.class);
-    if (request.hasFlag(Nbd.CMD_FLAG_FUA)) {
+    if (request.hasFlag(NbdProtocolConstants.CMD_FLAG_FUA)) {
       options.add(WriteOption.DURABLE);
     }
-    if (request.hasFlag(Nbd.CMD_FLAG_NO_HOLE)) {
+    if (request.hasFlag(NbdProtocolConstants.CMD_FLAG_NO_HOLE)) {
       options.add(WriteOption.KEEP_ALLOCATED);
     }
-    if (request.hasFlag(Nbd.CMD_FLAG_FAST_ZERO)) {
+    if (request.hasFlag(NbdProtocolConstants.CMD_FLAG_FAST_ZERO)) {
       options.add(WriteOption.FAST_ONLY);
     }
     try {
       switch (request.command()) {
-        case Nbd.CMD_READ -> {
+        case NbdProtocolConstants.CMD_READ -> {
           ByteBuffer data = ByteBuffer.allocate(request.length());
           now.read(request.offset(), data);
           out.data(request, data.array());
         }
-        case Nbd.CMD_BLOCK_STATUS -> out.extents(request, now);
-        case Nbd.CMD_WRITE -> {
+        case NbdProtocolConstants.CMD_BLOCK_STATUS -> out.extents(request, now);
+        case NbdProtocolConstants.CMD_WRITE -> {
           now.write(request.offset(), ByteBuffer.wrap(request.data()), options);
           out.done(request);
         }
-        case Nbd.CMD_TRIM -> {
+        case NbdProtocolConstants.CMD_TRIM -> {
           now.discard(request.offset(), request.length(), options);
           out.done(request);
         }
-        case Nbd.CMD_WRITE_ZEROES -> {
+        case NbdProtocolConstants.CMD_WRITE_ZEROES -> {
           now.writeZeroes(request.offset(), request.length(), options);
           out.done(request);
         }
-        case Nbd.CMD_FLUSH -> {
+        case NbdProtocolConstants.CMD_FLUSH -> {
           now.flush();
           out.done(request);
         }
-        default -> out.error(request, Nbd.EINVAL, "what?");
+        default -> out.error(request, NbdProtocolConstants.EINVAL, "what?");
       }
     } catch (DeviceException e) {
       switch (e.failure()) {
-        case MEDIUM -> out.error(request, Nbd.EIO, e.getMessage());
-        case NO_SPACE -> out.error(request, Nbd.ENOSPC, e.getMessage());
-        case INVALID -> out.error(request, Nbd.EINVAL, e.getMessage());
-        case NOT_SUPPORTED -> out.error(request, Nbd.ENOTSUP, e.getMessage());
+        case MEDIUM -> out.error(request, NbdProtocolConstants.EIO, e.getMessage());
+        case NO_SPACE -> out.error(request, NbdProtocolConstants.ENOSPC, e.getMessage());
+        case INVALID -> out.error(request, NbdProtocolConstants.EINVAL, e.getMessage());
+        case NOT_SUPPORTED -> out.error(request, NbdProtocolConstants.ENOTSUP, e.getMessage());
         default -> throw e;
       }
     }
@@ -428,8 +446,8 @@ final class FakeServer implements Closeable {
 
     void simple(Request request, int error) throws IOException {
       raw(
-          ByteBuffer.allocate(Nbd.SIMPLE_REPLY_BYTES)
-              .putInt(Nbd.SIMPLE_REPLY_MAGIC)
+          ByteBuffer.allocate(NbdProtocolConstants.SIMPLE_REPLY_BYTES)
+              .putInt(NbdProtocolConstants.SIMPLE_REPLY_MAGIC)
               .putInt(error)
               .putLong(request.cookie())
               .array());
@@ -437,9 +455,9 @@ final class FakeServer implements Closeable {
 
     void chunk(Request request, boolean last, int type, byte[] payload) throws IOException {
       raw(
-          ByteBuffer.allocate(Nbd.STRUCTURED_REPLY_BYTES + payload.length)
-              .putInt(Nbd.STRUCTURED_REPLY_MAGIC)
-              .putShort((short) (last ? Nbd.REPLY_FLAG_DONE : 0))
+          ByteBuffer.allocate(NbdProtocolConstants.STRUCTURED_REPLY_BYTES + payload.length)
+              .putInt(NbdProtocolConstants.STRUCTURED_REPLY_MAGIC)
+              .putShort((short) (last ? NbdProtocolConstants.REPLY_FLAG_DONE : 0))
               .putShort((short) type)
               .putLong(request.cookie())
               .putInt(payload.length)
@@ -449,7 +467,7 @@ final class FakeServer implements Closeable {
 
     void done(Request request) throws IOException {
       if (chunks) {
-        chunk(request, true, Nbd.REPLY_TYPE_NONE, new byte[0]);
+        chunk(request, true, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]);
       } else {
         simple(request, 0);
       }
@@ -460,7 +478,7 @@ final class FakeServer implements Closeable {
         byte[] bytes = text.getBytes(UTF_8);
         ByteBuffer payload = ByteBuffer.allocate(6 + bytes.length);
         payload.putInt(error).putShort((short) bytes.length).put(bytes);
-        chunk(request, true, Nbd.REPLY_TYPE_ERROR, payload.array());
+        chunk(request, true, NbdProtocolConstants.REPLY_TYPE_ERROR, payload.array());
       } else {
         simple(request, error);
       }
@@ -469,8 +487,13 @@ final class FakeServer implements Closeable {
     /** Sends the data of a read. With structured replies, sends two halves in reverse order. */
     void data(Request request, byte[] data) throws IOException {
       if (!chunks) {
-        ByteBuffer whole = ByteBuffer.allocate(Nbd.SIMPLE_REPLY_BYTES + data.length);
-        whole.putInt(Nbd.SIMPLE_REPLY_MAGIC).putInt(0).putLong(request.cookie()).put(data);
+        ByteBuffer whole =
+            ByteBuffer.allocate(NbdProtocolConstants.SIMPLE_REPLY_BYTES + data.length);
+        whole
+            .putInt(NbdProtocolConstants.SIMPLE_REPLY_MAGIC)
+            .putInt(0)
+            .putLong(request.cookie())
+            .put(data);
         raw(whole.array());
         return;
       }
@@ -483,7 +506,7 @@ final class FakeServer implements Closeable {
         throws IOException {
       ByteBuffer payload = ByteBuffer.allocate(8 + length);
       payload.putLong(request.offset() + from).put(data, from, length);
-      chunk(request, last, Nbd.REPLY_TYPE_OFFSET_DATA, payload.array());
+      chunk(request, last, NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA, payload.array());
     }
 
     void extents(Request request, BlockDevice device) throws IOException {
@@ -491,9 +514,11 @@ final class FakeServer implements Closeable {
       ByteBuffer payload = ByteBuffer.allocate(4 + 8 * extents.size()).putInt(CONTEXT_ID);
       for (BlockDevice.Extent extent : extents) {
         payload.putInt((int) extent.length());
-        payload.putInt((extent.hole() ? Nbd.STATE_HOLE : 0) | (extent.zero() ? Nbd.STATE_ZERO : 0));
+        payload.putInt(
+            (extent.hole() ? NbdProtocolConstants.STATE_HOLE : 0)
+                | (extent.zero() ? NbdProtocolConstants.STATE_ZERO : 0));
       }
-      chunk(request, true, Nbd.REPLY_TYPE_BLOCK_STATUS, payload.array());
+      chunk(request, true, NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS, payload.array());
     }
   }
 }

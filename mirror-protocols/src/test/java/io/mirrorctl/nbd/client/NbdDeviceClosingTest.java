@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.file.Files;
@@ -44,7 +44,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   @Test
   void anInterruptDoesNotCancelARequestThatAServerMayHaveSeen() throws Exception {
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_WRITE);
     server.script = gate;
     var result = new CompletableFuture<Throwable>();
     Thread writer =
@@ -72,7 +72,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   @Test
   void anInterruptDoesNotEndARequestThatWasSent() throws Exception {
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_WRITE);
     server.script = gate;
     var stillInterrupted = new CompletableFuture<Boolean>();
     Thread writer =
@@ -117,7 +117,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   void closingCompletesRequestsDisconnectsAndLeavesNoThread() throws Exception {
     connect();
     Awaitility.await().until(() -> clientThreads() == 2);
-    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_WRITE);
     server.script = gate;
     Future<Void> writing = startWriting(1, 7);
     gate.awaitReached();
@@ -165,7 +165,7 @@ class NbdDeviceClosingTest extends FakeServerSetup {
   @Test
   void aConnectionThatIsLostWhileClosingIsNotRenewed() throws Exception {
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_WRITE);
     server.script = gate;
     Future<Void> writing = startWriting(1, 7);
     gate.awaitReached();

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockDeviceContract;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.Closeable;
@@ -106,8 +106,8 @@ class NbdDeviceContractTest {
       var fake = new FakeServer(dir, new SimDisk("disk", BYTES));
       fake.structured = false;
       fake.knowsGo = false;
-      fake.handshakeFlags = Nbd.FLAG_FIXED_NEWSTYLE;
-      fake.flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH;
+      fake.handshakeFlags = NbdProtocolConstants.FLAG_FIXED_NEWSTYLE;
+      fake.flags = NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH;
       return connect(fake);
     }
   }

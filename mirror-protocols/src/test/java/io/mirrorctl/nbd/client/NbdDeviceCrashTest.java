@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.io.RandomAccessFile;
@@ -60,7 +60,7 @@ class NbdDeviceCrashTest {
 
   private int overAFakeServer(int seed, int rounds) throws Exception {
     try (var server = new FakeServer(dir, new SimDisk("disk", 1 << 20))) {
-      server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+      server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
       return crashes(
           server.uri(),
           new Random(seed),

@@ -9,7 +9,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;

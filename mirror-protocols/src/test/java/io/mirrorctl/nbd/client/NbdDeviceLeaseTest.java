@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
@@ -38,7 +38,7 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
 
   @Test
   void noFurtherPartOfALongRangeIsSentWhenTheLeaseHasEnded() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_WRITE_ZEROES;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES;
     connect();
     server.script =
         (_, _) -> {

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.fail;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -63,7 +63,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   void requestsInFlightAlsoFailWithTheLoss() throws Exception {
     connect();
     write(1, 7);
-    Gate gate = Gate.forOne(Nbd.CMD_READ);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_READ);
     server.script = gate;
     Future<Integer> reading = background.submit(() -> read(1));
     gate.awaitReached();
@@ -75,7 +75,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   void aLossIsReportedWhileTheServerIsStillUnreachable() throws Exception {
     connect();
     write(1, 7);
-    Gate gate = Gate.forOne(Nbd.CMD_READ);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_READ);
     server.script = gate;
     Future<Integer> reading = background.submit(() -> read(1));
     gate.awaitReached();
@@ -130,7 +130,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
   @Test
   void aFlushDoesNotCoverAWriteThatWasAnsweredAfterItHadStarted() throws Exception {
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_FLUSH);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_FLUSH);
     server.script = gate;
     Future<?> flushing =
         background.submit(() -> {
@@ -151,8 +151,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     write(1, 7);
     server.script =
         (request, out) -> {
-          if (request.command() == Nbd.CMD_FLUSH) {
-            out.error(request, Nbd.EIO, "no luck");
+          if (request.command() == NbdProtocolConstants.CMD_FLUSH) {
+            out.error(request, NbdProtocolConstants.EIO, "no luck");
             return true;
           }
           return false;
@@ -167,8 +167,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
     connect();
     server.script =
         (request, out) -> {
-          if (request.command() == Nbd.CMD_WRITE) {
-            out.error(request, Nbd.EIO, "no luck");
+          if (request.command() == NbdProtocolConstants.CMD_WRITE) {
+            out.error(request, NbdProtocolConstants.EIO, "no luck");
             return true;
           }
           return false;
@@ -180,9 +180,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
 
   @Test
   void aDurableWriteWithoutFuaIsRepeatedIfTheConnectionIsLostDuringItsFlush() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_FLUSH);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_FLUSH);
     server.script = gate;
     Future<?> writing =
         background.submit(() -> {
@@ -194,7 +194,11 @@ class NbdDeviceLossTest extends FakeServerSetup {
     server.crashAndComeBack(new Random(3));
     writing.get();
     assertThat(server.requests().stream().map(FakeServer.Request::command))
-        .containsExactly(Nbd.CMD_WRITE, Nbd.CMD_FLUSH, Nbd.CMD_WRITE, Nbd.CMD_FLUSH);
+        .containsExactly(
+            NbdProtocolConstants.CMD_WRITE,
+            NbdProtocolConstants.CMD_FLUSH,
+            NbdProtocolConstants.CMD_WRITE,
+            NbdProtocolConstants.CMD_FLUSH);
     server.crashAndComeBack(new Random(4));
     assertThat(read(1)).isEqualTo(7);
   }
@@ -236,7 +240,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     server = new FakeServer(dir, new SimDisk("disk", SIZE));
     server.structured = random.nextBoolean();
     if (random.nextBoolean()) {
-      server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+      server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     }
     connect();
     try {
@@ -307,7 +311,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     private void wroteDurably(int block, int value) {
       content[block] = value;
       unflushed[block] = false;
-      if ((server.flags & Nbd.FLAG_SEND_FUA) == 0) {
+      if ((server.flags & NbdProtocolConstants.FLAG_SEND_FUA) == 0) {
         // Without FUA, the durable write needed a flush, which covers all earlier writes.
         flushed();
       }
@@ -326,7 +330,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
       boolean carriedOut = random.nextBoolean();
       server.script =
           (request, out) -> {
-            if (carriedOut && request.command() == Nbd.CMD_WRITE) {
+            if (carriedOut && request.command() == NbdProtocolConstants.CMD_WRITE) {
               disk().write(request.offset(), ByteBuffer.wrap(request.data()), WriteOption.NONE);
             }
             return gate.handle(request, out);

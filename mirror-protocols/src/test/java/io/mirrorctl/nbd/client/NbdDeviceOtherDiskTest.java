@@ -7,15 +7,15 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
-import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -160,12 +160,14 @@ class NbdDeviceOtherDiskTest {
   @Test
   void eachOfSeveralConnectionsIsChecked() throws Exception {
     try (var server = new FakeServer(directory, own)) {
-      server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+      server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
       connect(server.uri(), NbdClientConfig.DEFAULT.withConnections(3));
       server.requests().clear();
       server.dropConnections();
       Awaitility.await().until(() -> device.status().reconnects() == 1);
-      assertThat(server.requests()).hasSize(3).allMatch(r -> r.command() == Nbd.CMD_READ);
+      assertThat(server.requests())
+          .hasSize(3)
+          .allMatch(r -> r.command() == NbdProtocolConstants.CMD_READ);
     }
   }
 

@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.Closeable;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
@@ -87,7 +87,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   @Test
   void beyondTheLimitRequestsFailUntilTheServerIsBack() throws Exception {
     connect(retrying(150));
-    Gate gate = Gate.forOne(Nbd.CMD_READ);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_READ);
     server.script = gate;
     Future<Integer> reading = start(() -> read(1));
     gate.awaitReached();
@@ -164,7 +164,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     server.script =
         (request, out) -> {
           if (refusals.getAndIncrement() < 3) {
-            out.error(request, Nbd.ESHUTDOWN, "going down");
+            out.error(request, NbdProtocolConstants.ESHUTDOWN, "going down");
             return true;
           }
           return false;
@@ -182,8 +182,8 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     AtomicInteger lies = new AtomicInteger();
     server.script =
         (request, out) -> {
-          if (request.command() == Nbd.CMD_READ && lies.getAndIncrement() < 2) {
-            out.chunk(request, true, Nbd.REPLY_TYPE_NONE, new byte[0]);
+          if (request.command() == NbdProtocolConstants.CMD_READ && lies.getAndIncrement() < 2) {
+            out.chunk(request, true, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]);
             return true;
           }
           return false;
@@ -205,10 +205,11 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
           // Send the first chunk of the correct reply, followed by an error chunk that is not final
           // either.
           byte[] honest = out.honestly(server, request);
-          int first = Nbd.STRUCTURED_REPLY_BYTES + ByteBuffer.wrap(honest).getInt(16);
+          int first =
+              NbdProtocolConstants.STRUCTURED_REPLY_BYTES + ByteBuffer.wrap(honest).getInt(16);
           out.raw(ByteBuffer.wrap(honest.clone(), 0, first).putShort(4, (short) 0).array(), first);
-          byte[] error = ByteBuffer.allocate(6).putInt(Nbd.EIO).array();
-          out.chunk(request, false, Nbd.REPLY_TYPE_ERROR, error);
+          byte[] error = ByteBuffer.allocate(6).putInt(NbdProtocolConstants.EIO).array();
+          out.chunk(request, false, NbdProtocolConstants.REPLY_TYPE_ERROR, error);
           server.dropConnections();
           return true;
         };
@@ -332,13 +333,13 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   @Test
   void anExportThatReturnsWithFewerFeaturesIsRejected() throws Exception {
-    int flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+    int flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     int[] without = {
-      Nbd.FLAG_SEND_FUA,
-      Nbd.FLAG_SEND_TRIM,
-      Nbd.FLAG_SEND_WRITE_ZEROES,
-      Nbd.FLAG_SEND_FAST_ZERO,
-      Nbd.FLAG_CAN_MULTI_CONN
+      NbdProtocolConstants.FLAG_SEND_FUA,
+      NbdProtocolConstants.FLAG_SEND_TRIM,
+      NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES,
+      NbdProtocolConstants.FLAG_SEND_FAST_ZERO,
+      NbdProtocolConstants.FLAG_CAN_MULTI_CONN
     };
     BlockSizes usual = new BlockSizes(512, 4096, 1 << 20);
     NegotiatedExport before = export(flags, usual, true);
@@ -348,7 +349,9 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
       assertThat(before.incompatibilityWith(now)).isPresent();
       assertThat(now.incompatibilityWith(before)).isEmpty();
     }
-    assertThat(before.incompatibilityWith(export(flags | Nbd.FLAG_READ_ONLY, usual, true)))
+    assertThat(
+            before.incompatibilityWith(
+                export(flags | NbdProtocolConstants.FLAG_READ_ONLY, usual, true)))
         .hasValueSatisfying(why -> assertThat(why).contains("read-only"));
     for (BlockSizes sizes :
         List.of(new BlockSizes(4096, 4096, 1 << 20), new BlockSizes(512, 4096, 1 << 19))) {
@@ -372,11 +375,11 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   @Test
   void requestsThatWaitFailWhenTheExportComesBackWithoutAFeature() throws Exception {
     connect();
-    Gate gate = Gate.forOne(Nbd.CMD_READ);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_READ);
     server.script = gate;
     Future<Integer> reading = start(() -> read(1));
     gate.awaitReached();
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     server.dropConnections();
     failure(reading, IoFailure.GONE, "no longer offers durable writes (FUA)");
   }
@@ -385,7 +388,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   @Test
   void severalConnectionsAreUsedWhereTheServerAllowsThem() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+    server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     connect(DEFAULT.withConnections(3));
     assertThat(device.features()).contains(DeviceFeature.SHARED_FLUSH);
     assertThat(server.accepted()).isEqualTo(3);
@@ -398,7 +401,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   @Test
   void aServerThatAllowsFewerConnectionsIsAccepted() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+    server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     server.maxConnections = 2;
     connect(DEFAULT.withConnections(4));
     write(1, 7);
@@ -408,7 +411,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   @Test
   void theLossOfOneConnectionIsTheLossOfAll() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+    server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     connect(DEFAULT.withConnections(3).withTimeouts(Duration.ofSeconds(10), Duration.ofHours(1)));
     Gate gate = new Gate(6, _ -> true);
     server.script = gate;
@@ -428,7 +431,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
 
   @Test
   void aFlushOnOneConnectionCoversTheWritesOfAll() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+    server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     connect(DEFAULT.withConnections(3));
     List<Future<Void>> writes = new ArrayList<>();
     for (int block = 0; block < 30; block++) {

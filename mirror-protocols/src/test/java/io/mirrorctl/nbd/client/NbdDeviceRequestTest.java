@@ -11,7 +11,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -49,11 +49,14 @@ class NbdDeviceRequestTest extends FakeServerSetup {
         .containsExactlyInAnyOrder(
             DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES, DeviceFeature.FAST_ZEROES);
     device.close();
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_WRITE_ZEROES;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES;
     connect();
     assertThat(device.features()).containsExactly(DeviceFeature.DISCARD);
     device.close();
-    server.flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH | Nbd.FLAG_CAN_MULTI_CONN;
+    server.flags =
+        NbdProtocolConstants.FLAG_HAS_FLAGS
+            | NbdProtocolConstants.FLAG_SEND_FLUSH
+            | NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     connect();
     assertThat(device.features()).containsExactly(DeviceFeature.SHARED_FLUSH);
   }
@@ -67,35 +70,38 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     write(1, 7);
     assertThat(sent())
         .containsExactly(
-            List.of(Nbd.CMD_WRITE, Nbd.CMD_FLAG_FUA),
-            List.of(Nbd.CMD_WRITE_ZEROES, Nbd.CMD_FLAG_FUA),
-            List.of(Nbd.CMD_WRITE_ZEROES, Nbd.CMD_FLAG_FUA),
-            List.of(Nbd.CMD_WRITE, 0));
+            List.of(NbdProtocolConstants.CMD_WRITE, NbdProtocolConstants.CMD_FLAG_FUA),
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, NbdProtocolConstants.CMD_FLAG_FUA),
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, NbdProtocolConstants.CMD_FLAG_FUA),
+            List.of(NbdProtocolConstants.CMD_WRITE, 0));
   }
 
   @Test
   void withoutFuaADurableChangeIsFollowedByAFlush() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA & ~Nbd.FLAG_SEND_WRITE_ZEROES;
+    server.flags =
+        FakeServer.ALL_FLAGS
+            & ~NbdProtocolConstants.FLAG_SEND_FUA
+            & ~NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES;
     connect();
     writeDurably(1, 7);
     device.discard(0, BLOCK, WriteOption.ONLY_DURABLE);
     assertThat(sent())
         .containsExactly(
-            List.of(Nbd.CMD_WRITE, 0),
-            List.of(Nbd.CMD_FLUSH, 0),
-            List.of(Nbd.CMD_TRIM, 0),
-            List.of(Nbd.CMD_FLUSH, 0));
+            List.of(NbdProtocolConstants.CMD_WRITE, 0),
+            List.of(NbdProtocolConstants.CMD_FLUSH, 0),
+            List.of(NbdProtocolConstants.CMD_TRIM, 0),
+            List.of(NbdProtocolConstants.CMD_FLUSH, 0));
     assertThat(disk().unflushedSectors()).isZero();
   }
 
   @Test
   void aDurableWriteFailsWithItsFlush() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     connect();
     server.script =
         (request, out) -> {
-          if (request.command() == Nbd.CMD_FLUSH) {
-            out.error(request, Nbd.EIO, "no luck");
+          if (request.command() == NbdProtocolConstants.CMD_FLUSH) {
+            out.error(request, NbdProtocolConstants.EIO, "no luck");
             return true;
           }
           return false;
@@ -110,21 +116,23 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     device.writeZeroes(0, BLOCK, EnumSet.allOf(WriteOption.class));
     assertThat(sent())
         .containsExactly(
-            List.of(Nbd.CMD_WRITE_ZEROES, Nbd.CMD_FLAG_NO_HOLE),
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, NbdProtocolConstants.CMD_FLAG_NO_HOLE),
             List.of(
-                Nbd.CMD_WRITE_ZEROES,
-                Nbd.CMD_FLAG_NO_HOLE | Nbd.CMD_FLAG_FUA | Nbd.CMD_FLAG_FAST_ZERO));
+                NbdProtocolConstants.CMD_WRITE_ZEROES,
+                NbdProtocolConstants.CMD_FLAG_NO_HOLE
+                    | NbdProtocolConstants.CMD_FLAG_FUA
+                    | NbdProtocolConstants.CMD_FLAG_FAST_ZERO));
   }
 
   @Test
   void withoutFastZeroFastZeroingIsNotOffered() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FAST_ZERO;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FAST_ZERO;
     connect();
     fails(
         IoFailure.NOT_SUPPORTED, () -> device.writeZeroes(0, BLOCK, Set.of(WriteOption.FAST_ONLY)));
     assertThat(sent()).isEmpty();
     device.discard(0, 4 << 20, WriteOption.NONE);
-    assertThat(sent()).containsExactly(List.of(Nbd.CMD_WRITE_ZEROES, 0));
+    assertThat(sent()).containsExactly(List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, 0));
   }
 
   @Test
@@ -134,9 +142,9 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     device.discard(BLOCK, 5 * mib, WriteOption.NONE);
     assertThat(sent())
         .containsExactly(
-            List.of(Nbd.CMD_WRITE_ZEROES, 0),
-            List.of(Nbd.CMD_WRITE_ZEROES, Nbd.CMD_FLAG_FAST_ZERO),
-            List.of(Nbd.CMD_WRITE_ZEROES, 0));
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, 0),
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, NbdProtocolConstants.CMD_FLAG_FAST_ZERO),
+            List.of(NbdProtocolConstants.CMD_WRITE_ZEROES, 0));
     assertThat(server.requests().stream().map(FakeServer.Request::length))
         .containsExactly((2 << 20) - BLOCK, 2 << 20, (1 << 20) + BLOCK);
 
@@ -149,7 +157,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
 
   @Test
   void withoutWriteZeroesTheZeroesAreSent() throws Exception {
-    server.flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH;
+    server.flags = NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH;
     server.sizes = Optional.of(new BlockSizes(512, 4096, 1 << 16));
     connect();
     device.write(0, ByteBuffer.wrap(new byte[1 << 16]).put(0, (byte) 9), WriteOption.NONE);
@@ -178,12 +186,12 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   void serverErrorsAreReported() throws Exception {
     connect();
     Object[][] errors = {
-      {Nbd.EPERM, IoFailure.READ_ONLY},
-      {Nbd.EIO, IoFailure.MEDIUM},
-      {Nbd.ENOMEM, IoFailure.OTHER},
-      {Nbd.EINVAL, IoFailure.INVALID},
-      {Nbd.ENOSPC, IoFailure.NO_SPACE},
-      {Nbd.ENOTSUP, IoFailure.NOT_SUPPORTED},
+      {NbdProtocolConstants.EPERM, IoFailure.READ_ONLY},
+      {NbdProtocolConstants.EIO, IoFailure.MEDIUM},
+      {NbdProtocolConstants.ENOMEM, IoFailure.OTHER},
+      {NbdProtocolConstants.EINVAL, IoFailure.INVALID},
+      {NbdProtocolConstants.ENOSPC, IoFailure.NO_SPACE},
+      {NbdProtocolConstants.ENOTSUP, IoFailure.NOT_SUPPORTED},
       {4711, IoFailure.OTHER}
     };
     for (Object[] error : errors) {
@@ -258,11 +266,11 @@ class NbdDeviceRequestTest extends FakeServerSetup {
 
   @Test
   void anExportThatCannotBeFlushedIsForReadingOnly() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FLUSH;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FLUSH;
     refuses(IoFailure.NOT_SUPPORTED, "no flush", NbdClientConfig.DEFAULT);
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_HAS_FLAGS;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_HAS_FLAGS;
     refuses(IoFailure.NOT_SUPPORTED, "no flush", NbdClientConfig.DEFAULT);
-    server.flags = Nbd.FLAG_HAS_FLAGS;
+    server.flags = NbdProtocolConstants.FLAG_HAS_FLAGS;
     connect(READ_ONLY);
     assertThat(read(1)).isZero();
     device.flush();
@@ -271,7 +279,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
 
   @Test
   void aReadOnlyExportIsRefusedUnlessThatIsWanted() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_READ_ONLY;
+    server.flags = FakeServer.ALL_FLAGS | NbdProtocolConstants.FLAG_READ_ONLY;
     refuses(IoFailure.READ_ONLY, "the export is read-only", NbdClientConfig.DEFAULT);
     connect(READ_ONLY);
     assertThat(device.features()).containsExactly(DeviceFeature.READ_ONLY);

@@ -6,7 +6,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.StallTolerantClock;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.IOException;
@@ -44,7 +44,7 @@ class NbdDeviceSizeTest {
 
   @Test
   void anAttachedArrayCanBeUsedToItsNewEnd() throws IOException {
-    var host = new AttachLock.Client(new UUID(1, 1), "h1");
+    var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
         var device =
@@ -55,7 +55,8 @@ class NbdDeviceSizeTest {
 
       assertThat(device.sizeBytes()).isEqualTo(BEFORE);
       assertThat(
-              ExportProbe.sizeBytes(uri(server), NbdClientConfig.DEFAULT, StallTolerantClock.env()))
+              NbdExportInfoQuery.sizeBytes(
+                  uri(server), NbdClientConfig.DEFAULT, StallTolerantClock.env()))
           .isEqualTo(2 * BEFORE);
       device.write(
           2 * BEFORE - 4096, ByteBuffer.allocate(4096), error -> assertThat(error).isNull());

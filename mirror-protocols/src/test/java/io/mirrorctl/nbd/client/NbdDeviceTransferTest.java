@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.env.StallTolerantClock;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -223,14 +223,14 @@ class NbdDeviceTransferTest extends FakeServerSetup {
 
   @Test
   void aDurableWriteHasItsFlush() throws Exception {
-    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+    server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FUA;
     connect();
     Write write = start(1, 7, new Write(true));
     batch.submit();
     assertThat(write.await()).isEqualTo(Outcome.DONE);
     assertThat(server.requests())
         .extracting(FakeServer.Request::command)
-        .containsExactly(Nbd.CMD_WRITE, Nbd.CMD_FLUSH);
+        .containsExactly(NbdProtocolConstants.CMD_WRITE, NbdProtocolConstants.CMD_FLUSH);
     assertThat(disk().unflushedSectors()).isZero();
   }
 
@@ -239,7 +239,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     connect();
     server.script =
         (request, out) -> {
-          out.error(request, Nbd.ENOSPC, "so it is");
+          out.error(request, NbdProtocolConstants.ENOSPC, "so it is");
           return true;
         };
     submitted(4, 7)
@@ -351,7 +351,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
   void aLossIsReportedToTransfersInFlight() throws Exception {
     connect();
     write(1, 7);
-    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    Gate gate = Gate.forOne(NbdProtocolConstants.CMD_WRITE);
     server.script = gate;
     Write write = submitted(2, 8);
     gate.awaitReached();

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.TransferContract;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.RandomAccessFile;
@@ -86,7 +86,7 @@ class NbdTransferContractTest {
     protected BlockDevice open() throws Exception {
       var fake = closing(new FakeServer(directory, new SimDisk("disk", BLOCK * BLOCKS)));
       fake.structured = false;
-      fake.flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH;
+      fake.flags = NbdProtocolConstants.FLAG_HAS_FLAGS | NbdProtocolConstants.FLAG_SEND_FLUSH;
       return connect(fake.uri(), DEFAULT);
     }
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.ByteArrayOutputStream;
 import java.io.Closeable;
@@ -97,8 +97,8 @@ final class RecordedServer implements Closeable {
     private final DataOutputStream out = new DataOutputStream(bytes);
 
     Words greeting(int flags) throws IOException {
-      out.writeLong(Nbd.INIT_MAGIC);
-      out.writeLong(Nbd.OPTION_MAGIC);
+      out.writeLong(NbdProtocolConstants.INIT_MAGIC);
+      out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
       out.writeShort(flags);
       return this;
     }

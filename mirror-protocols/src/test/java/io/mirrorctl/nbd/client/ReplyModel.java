@@ -1,6 +1,6 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -43,7 +43,7 @@ final class ReplyModel {
     private boolean error;
 
     private Progress(Question question) {
-      int bytes = question.command() == Nbd.CMD_READ ? question.length() : 0;
+      int bytes = question.command() == NbdProtocolConstants.CMD_READ ? question.length() : 0;
       data = new byte[bytes];
       seen = new boolean[bytes];
     }
@@ -80,13 +80,13 @@ final class ReplyModel {
   private void reply() throws Nonsense, Incomplete {
     need(4);
     int magic = in.getInt(in.position());
-    if (magic == Nbd.SIMPLE_REPLY_MAGIC) {
+    if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
       need(16);
       in.getInt();
       int error = in.getInt();
       long cookie = in.getLong();
       simple(cookie, question(cookie), error);
-    } else if (magic == Nbd.STRUCTURED_REPLY_MAGIC && chunks) {
+    } else if (magic == NbdProtocolConstants.STRUCTURED_REPLY_MAGIC && chunks) {
       need(20);
       in.getInt();
       boolean last = (in.getShort() & 1) != 0;
@@ -104,9 +104,9 @@ final class ReplyModel {
   }
 
   private void simple(long cookie, Question question, int error) throws Nonsense, Incomplete {
-    boolean read = question.command() == Nbd.CMD_READ;
+    boolean read = question.command() == NbdProtocolConstants.CMD_READ;
     check(!(read && chunks));
-    check(error != 0 || question.command() != Nbd.CMD_BLOCK_STATUS);
+    check(error != 0 || question.command() != NbdProtocolConstants.CMD_BLOCK_STATUS);
     Progress now = progress(cookie, question);
     if (error != 0) {
       refuse(now, error);
@@ -122,7 +122,7 @@ final class ReplyModel {
       throws Nonsense, Incomplete {
     Progress now = progress(cookie, question);
     if (type >= 1 << 15) {
-      boolean withOffset = type == Nbd.REPLY_TYPE_ERROR_OFFSET;
+      boolean withOffset = type == NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET;
       check(length >= (withOffset ? 14 : 6) && length <= 4096 + 14);
       need((int) length);
       int end = in.position() + (int) length;
@@ -139,22 +139,28 @@ final class ReplyModel {
       return;
     }
     switch (type) {
-      case Nbd.REPLY_TYPE_NONE -> check(length == 0 && last);
-      case Nbd.REPLY_TYPE_OFFSET_DATA -> {
-        check(question.command() == Nbd.CMD_READ && length > 8 && length - 8 <= question.length());
+      case NbdProtocolConstants.REPLY_TYPE_NONE -> check(length == 0 && last);
+      case NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA -> {
+        check(
+            question.command() == NbdProtocolConstants.CMD_READ
+                && length > 8
+                && length - 8 <= question.length());
         need(8);
         int at = place(now, question, in.getLong(), length - 8);
         need((int) length - 8);
         in.get(now.data, at, (int) length - 8);
       }
-      case Nbd.REPLY_TYPE_OFFSET_HOLE -> {
-        check(question.command() == Nbd.CMD_READ && length == 12);
+      case NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE -> {
+        check(question.command() == NbdProtocolConstants.CMD_READ && length == 12);
         need(12);
         long offset = in.getLong();
         place(now, question, offset, in.getInt() & 0xffff_ffffL);
       }
-      case Nbd.REPLY_TYPE_BLOCK_STATUS -> {
-        check(question.command() == Nbd.CMD_BLOCK_STATUS && length >= 12 && length % 8 == 4);
+      case NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS -> {
+        check(
+            question.command() == NbdProtocolConstants.CMD_BLOCK_STATUS
+                && length >= 12
+                && length % 8 == 4);
         check(length <= 4 + (8 << 20));
         need(4);
         check(in.getInt() == context && now.extents == null);
@@ -191,7 +197,7 @@ final class ReplyModel {
   private static void refuse(Progress now, int error) throws Nonsense {
     // ESHUTDOWN means that the server is shutting down, which ends the stream like invalid data
     // does.
-    check(error != Nbd.ESHUTDOWN);
+    check(error != NbdProtocolConstants.ESHUTDOWN);
     now.error = true;
   }
 
@@ -201,7 +207,7 @@ final class ReplyModel {
       for (boolean byteSeen : now.seen) {
         check(byteSeen);
       }
-      check(question.command() != Nbd.CMD_BLOCK_STATUS || now.extents != null);
+      check(question.command() != NbdProtocolConstants.CMD_BLOCK_STATUS || now.extents != null);
     }
     open.remove(cookie);
     meaning.answers.add(

@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.fuzz.Mutation;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
@@ -117,7 +117,7 @@ class ReplyReaderTest {
 
   private static byte[] simple(long cookie, int error, byte[] data) {
     return ByteBuffer.allocate(16 + data.length)
-        .putInt(Nbd.SIMPLE_REPLY_MAGIC)
+        .putInt(NbdProtocolConstants.SIMPLE_REPLY_MAGIC)
         .putInt(error)
         .putLong(cookie)
         .put(data)
@@ -131,7 +131,7 @@ class ReplyReaderTest {
   private static byte[] chunk(
       long cookie, boolean last, int type, byte[] payload, int statedLength) {
     return ByteBuffer.allocate(20 + payload.length)
-        .putInt(Nbd.STRUCTURED_REPLY_MAGIC)
+        .putInt(NbdProtocolConstants.STRUCTURED_REPLY_MAGIC)
         .putShort((short) (last ? 1 : 0))
         .putShort((short) type)
         .putLong(cookie)
@@ -144,7 +144,7 @@ class ReplyReaderTest {
     return chunk(
         cookie,
         last,
-        Nbd.REPLY_TYPE_OFFSET_DATA,
+        NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA,
         ByteBuffer.allocate(8 + bytes.length).putLong(offset).put(bytes).array());
   }
 
@@ -152,12 +152,12 @@ class ReplyReaderTest {
     return chunk(
         cookie,
         last,
-        Nbd.REPLY_TYPE_OFFSET_HOLE,
+        NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE,
         ByteBuffer.allocate(12).putLong(offset).putInt(size).array());
   }
 
   private static byte[] done(long cookie) {
-    return chunk(cookie, true, Nbd.REPLY_TYPE_NONE, new byte[0]);
+    return chunk(cookie, true, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]);
   }
 
   private static byte[] error(long cookie, int error, int textLength, String text) {
@@ -165,7 +165,7 @@ class ReplyReaderTest {
     return chunk(
         cookie,
         true,
-        Nbd.REPLY_TYPE_ERROR,
+        NbdProtocolConstants.REPLY_TYPE_ERROR,
         ByteBuffer.allocate(6 + bytes.length)
             .putInt(error)
             .putShort((short) textLength)
@@ -178,7 +178,7 @@ class ReplyReaderTest {
     for (int word : lengthsAndStates) {
       payload.putInt(word);
     }
-    return chunk(cookie, last, Nbd.REPLY_TYPE_BLOCK_STATUS, payload.array());
+    return chunk(cookie, last, NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS, payload.array());
   }
 
   private static byte[] join(byte[]... parts) {
@@ -284,10 +284,10 @@ class ReplyReaderTest {
     broken(data(2, true, 4096, bytes(8, 1)));
     broken(extents(1, true, CONTEXT, 512, 0));
     broken(chunk(1, true, 6, bytes(16, 0)));
-    broken(chunk(3, false, Nbd.REPLY_TYPE_NONE, new byte[0]));
-    broken(chunk(3, true, Nbd.REPLY_TYPE_NONE, bytes(4, 0)));
+    broken(chunk(3, false, NbdProtocolConstants.REPLY_TYPE_NONE, new byte[0]));
+    broken(chunk(3, true, NbdProtocolConstants.REPLY_TYPE_NONE, bytes(4, 0)));
     broken(simple(1, 0, bytes(1024, 0)));
-    broken(simple(1, Nbd.EIO, new byte[0]));
+    broken(simple(1, NbdProtocolConstants.EIO, new byte[0]));
     broken(simple(2, 0, new byte[0]));
     broken(new byte[] {1, 2, 3, 4});
   }
@@ -295,16 +295,16 @@ class ReplyReaderTest {
   @Test
   void invalidLengthsBreakTheConnectionBeforeTheyAreUsed() {
     for (int length : new int[] {-1, Integer.MIN_VALUE, Integer.MAX_VALUE, 0, 5, 8, 1033}) {
-      broken(chunk(1, true, Nbd.REPLY_TYPE_OFFSET_DATA, new byte[0], length));
+      broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA, new byte[0], length));
     }
     for (int length : new int[] {-1, Integer.MIN_VALUE, Integer.MAX_VALUE, 0, 5, 4111, 13 << 20}) {
-      broken(chunk(1, true, Nbd.REPLY_TYPE_ERROR, new byte[0], length));
+      broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR, new byte[0], length));
     }
     for (int length : new int[] {-4, Integer.MAX_VALUE - 3, 4, 5, 13, 4 + (8 << 20) + 8}) {
-      broken(chunk(2, true, Nbd.REPLY_TYPE_BLOCK_STATUS, new byte[0], length));
+      broken(chunk(2, true, NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS, new byte[0], length));
     }
-    broken(chunk(1, true, Nbd.REPLY_TYPE_ERROR_OFFSET, new byte[0], 13));
-    broken(chunk(1, true, Nbd.REPLY_TYPE_OFFSET_HOLE, new byte[0], 11));
+    broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET, new byte[0], 13));
+    broken(chunk(1, true, NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE, new byte[0], 11));
   }
 
   @Test
@@ -320,8 +320,8 @@ class ReplyReaderTest {
     Asked asked = three();
     accepted(
         asked,
-        error(3, Nbd.ENOSPC, 4, "full"),
-        error(1, Nbd.EIO, 0, ""),
+        error(3, NbdProtocolConstants.ENOSPC, 4, "full"),
+        error(1, NbdProtocolConstants.EIO, 0, ""),
         extents(2, true, CONTEXT, 1024, 0));
     assertThat(asked.answered).containsExactly(3L, 1L, 2L);
     assertThat(asked.ended.get(3L).refused()).isTrue();
@@ -336,11 +336,17 @@ class ReplyReaderTest {
   @Test
   void aZeroErrorCodeOrAnOverlongMessageBreaksTheConnection() {
     broken(error(3, 0, 0, ""));
-    broken(error(3, Nbd.EIO, 5, "full"));
-    broken(error(3, Nbd.EIO, 65_535, "full"));
-    broken(error(3, Nbd.EIO, 4097, "x".repeat(4097)));
-    ByteBuffer elsewhere = ByteBuffer.allocate(14).putInt(Nbd.EIO).putShort((short) 0);
-    broken(chunk(1, true, Nbd.REPLY_TYPE_ERROR_OFFSET, elsewhere.putLong(4096 + 1024).array()));
+    broken(error(3, NbdProtocolConstants.EIO, 5, "full"));
+    broken(error(3, NbdProtocolConstants.EIO, 65_535, "full"));
+    broken(error(3, NbdProtocolConstants.EIO, 4097, "x".repeat(4097)));
+    ByteBuffer elsewhere =
+        ByteBuffer.allocate(14).putInt(NbdProtocolConstants.EIO).putShort((short) 0);
+    broken(
+        chunk(
+            1,
+            true,
+            NbdProtocolConstants.REPLY_TYPE_ERROR_OFFSET,
+            elsewhere.putLong(4096 + 1024).array()));
   }
 
   @Test
@@ -384,7 +390,10 @@ class ReplyReaderTest {
       }
       ArrayDeque<byte[]> reply = new ArrayDeque<>();
       if (random.nextInt(6) == 0) {
-        reply.add(chunks ? error(cookie, Nbd.EIO, 3, "bad") : simple(cookie, Nbd.EIO, new byte[0]));
+        reply.add(
+            chunks
+                ? error(cookie, NbdProtocolConstants.EIO, 3, "bad")
+                : simple(cookie, NbdProtocolConstants.EIO, new byte[0]));
       } else if (!chunks) {
         byte[] data = new byte[kind == 0 ? 0 : length];
         random.nextBytes(data);
@@ -486,10 +495,10 @@ class ReplyReaderTest {
     if (answer.error()) {
       return;
     }
-    if (request.command == Nbd.CMD_READ) {
+    if (request.command == NbdProtocolConstants.CMD_READ) {
       assertThat(Arrays.equals(asked.dataOf(answer.cookie()), answer.data())).as("data").isTrue();
     }
-    if (request.command == Nbd.CMD_BLOCK_STATUS) {
+    if (request.command == NbdProtocolConstants.CMD_BLOCK_STATUS) {
       assertThat(spread(request.extents())).isEqualTo(merged(answer.extents()));
     }
   }

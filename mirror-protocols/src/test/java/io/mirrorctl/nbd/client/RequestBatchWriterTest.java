@@ -5,15 +5,15 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.nbd.Certificates;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.RequestBatchWriter.Outgoing;
 import io.mirrorctl.nbd.client.RequestBatchWriter.Result;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
-import io.mirrorctl.net.Transport;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
@@ -54,7 +54,7 @@ class RequestBatchWriterTest {
       var accepting = threads.submit(() -> TlsStream.accept(line, context, engine));
       NbdUri uri = NbdUri.parse("nbds+unix:///vol?socket=" + address);
       socket.startTls(HandshakeOptionChannel.engine(certificates.trusting(), uri), deadline);
-      Transport server = accepting.get();
+      BlockingByteStream server = accepting.get();
 
       var stream = new RequestBatchWriter();
       var requests = new ArrayDeque<Outgoing>();
@@ -71,12 +71,13 @@ class RequestBatchWriterTest {
       // Consume pending TLS messages, because unread data would reset the connection.
       socket.read(ByteBuffer.allocate(1));
       socket.abort();
-      assertThat(counting.get()).isEqualTo(sent * (long) (Nbd.REQUEST_BYTES + LENGTH));
+      assertThat(counting.get())
+          .isEqualTo(sent * (long) (NbdProtocolConstants.REQUEST_BYTES + LENGTH));
       server.abort();
     }
   }
 
-  private static long count(Transport from) throws Exception {
+  private static long count(BlockingByteStream from) throws Exception {
     ByteBuffer into = ByteBuffer.allocate(64 << 10);
     long all = 0;
     for (int count = 0; count >= 0; count = from.read(into.clear())) {

@@ -7,8 +7,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.io.Closer;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
@@ -16,7 +16,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.OtherHost;
@@ -82,7 +82,7 @@ class SessionTerminationTest {
     return NbdDevice.connect(uri, config, StallTolerantClock.env());
   }
 
-  private static LostSessionRecovery sessions(NbdDevice device) {
+  private static DiskServerSessionRecovery sessions(NbdDevice device) {
     return device.sessions().orElseThrow();
   }
 
@@ -107,14 +107,17 @@ class SessionTerminationTest {
 
   private RawClient using(SessionId session) throws IOException {
     RawClient client = server.identified(node(1, 6));
-    assertThat(client.option(Nbd.OPT_SESSION, session.toBytes()).getLast().type())
-        .isEqualTo(Nbd.REP_ACK);
-    assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_SESSION, session.toBytes()).getLast().type())
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
+    assertThat(client.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
   private static int cut(RawClient asker, long number) throws IOException {
-    return asker.option(Nbd.OPT_CUT, new SessionId(DEVICE, number).toBytes()).getLast().type();
+    return asker
+        .option(NbdProtocolConstants.OPT_CUT, new SessionId(DEVICE, number).toBytes())
+        .getLast()
+        .type();
   }
 
   private static void assertServed(RawClient client) throws IOException {
@@ -151,7 +154,7 @@ class SessionTerminationTest {
     try (RawClient later = using(new SessionId(DEVICE, 3));
         RawClient another = using(new SessionId(new UUID(7, 9), 1));
         RawClient asker = server.identified(node(2, 6))) {
-      assertThat(cut(asker, 2)).isEqualTo(Nbd.REP_ACK);
+      assertThat(cut(asker, 2)).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertServed(later);
       assertServed(another);
     }
@@ -163,8 +166,8 @@ class SessionTerminationTest {
     try (RawClient user = using(new SessionId(DEVICE, 1));
         RawClient unknown = server.greeted();
         RawClient foreign = server.identified(new NodeIdentity(FencedServer.OTHER_CLUSTER, 2, 6))) {
-      assertThat(cut(unknown, 1)).isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(cut(foreign, 1)).isEqualTo(Nbd.REP_ERR_POLICY);
+      assertThat(cut(unknown, 1)).isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(cut(foreign, 1)).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       assertServed(user);
     }
   }
@@ -236,9 +239,9 @@ class SessionTerminationTest {
   private static void onlyGreet(ServerSocketChannel listener) {
     ByteBuffer greeting =
         ByteBuffer.allocate(18)
-            .putLong(Nbd.INIT_MAGIC)
-            .putLong(Nbd.OPTION_MAGIC)
-            .putShort((short) Nbd.FLAG_FIXED_NEWSTYLE);
+            .putLong(NbdProtocolConstants.INIT_MAGIC)
+            .putLong(NbdProtocolConstants.OPTION_MAGIC)
+            .putShort((short) NbdProtocolConstants.FLAG_FIXED_NEWSTYLE);
     try (var clients = Closer.create()) {
       while (listener.isOpen()) {
         clients.register(listener.accept()).write(greeting.rewind());

@@ -9,7 +9,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import java.time.Duration;
 import java.util.Arrays;
@@ -65,7 +65,8 @@ class AsyncSessionTest {
   }
 
   private static byte[] write(long cookie, long offset, int value) {
-    return Bytes.concat(RawClient.request(0, Nbd.CMD_WRITE, cookie, offset, 4096), filled(value));
+    return Bytes.concat(
+        RawClient.request(0, NbdProtocolConstants.CMD_WRITE, cookie, offset, 4096), filled(value));
   }
 
   /**
@@ -87,7 +88,9 @@ class AsyncSessionTest {
     start(8);
     CountDownLatch held = freeze();
     try (RawClient client = server.client("vol", true)) {
-      client.send(Bytes.concat(write(1, 0, 1), RawClient.request(0, Nbd.CMD_FLUSH, 2, 0, 0)));
+      client.send(
+          Bytes.concat(
+              write(1, 0, 1), RawClient.request(0, NbdProtocolConstants.CMD_FLUSH, 2, 0, 0)));
       held.await();
       assertThat(client.error(2)).isZero();
       thaw.countDown();
@@ -103,7 +106,9 @@ class AsyncSessionTest {
     try (RawClient client = server.client("vol", true);
         var threads = Executors.newSingleThreadExecutor()) {
       client.send(
-          Bytes.concat(write(1, 0, 1), RawClient.request(0, Nbd.CMD_WRITE_ZEROES, 2, 8192, 4096)));
+          Bytes.concat(
+              write(1, 0, 1),
+              RawClient.request(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 2, 8192, 4096)));
       held.await();
       var removal = threads.submit(() -> server.exports.remove("vol", Duration.ofMillis(1)));
       client.receiveAll();
@@ -129,7 +134,7 @@ class AsyncSessionTest {
     }
     try (RawClient second = RawClient.refused(server.address(), "vol", "closed connection")) {
       hold.release();
-      assertThat(second.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(second.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(second.simpleRead(0, 20 * 4096)).containsOnly(1);
     }
     await().until(() -> server.server.connections() == 0);
@@ -145,7 +150,7 @@ class AsyncSessionTest {
             Bytes.concat(
                 write(1, 0, round),
                 write(2, 8192, round),
-                RawClient.request(0, Nbd.CMD_DISC, 3, 0, 0)));
+                RawClient.request(0, NbdProtocolConstants.CMD_DISC, 3, 0, 0)));
         assertThat(client.chunk().error() + client.chunk().error()).isZero();
         client.assertClosed();
       }
@@ -160,7 +165,7 @@ class AsyncSessionTest {
     try (RawClient greedy = server.client("vol", false);
         RawClient other = server.client("vol", true)) {
       for (int i = 0; i < 60; i++) {
-        greedy.sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
+        greedy.sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 128 << 10);
       }
       await().until(() -> disk.count(SimOperation.Kind.READ) == 60);
       for (int i = 0; i < 100; i++) {

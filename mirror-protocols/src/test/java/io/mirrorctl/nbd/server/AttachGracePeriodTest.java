@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
@@ -14,7 +14,8 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
 class AttachGracePeriodTest {
-  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
 
   private final AttachGracePeriod place = new AttachGracePeriod();
   private final List<Runnable> later = new ArrayList<>();
@@ -55,7 +56,7 @@ class AttachGracePeriodTest {
 
   @Test
   void aHostHasAMinuteToComeBackFromWhenItWasFirstMissed() {
-    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+    ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
 
     assertThat(place.refusalReason(claim, env))
         .hasValueSatisfying(why -> assertThat(why).contains("h1").endsWith("in 60 s"));
@@ -71,9 +72,9 @@ class AttachGracePeriodTest {
 
   @Test
   void aHostThatReconnectedMeanwhileGetsAnotherMinute() {
-    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+    ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
     assertThat(place.refusalReason(claim, env)).isPresent();
-    AttachLock.Claim next = claim.next(H1);
+    ExclusiveClientAttachLock.Claim next = claim.next(H1);
 
     pass(60);
     assertThat(place.refusalReason(next, env)).isPresent();
@@ -89,7 +90,7 @@ class AttachGracePeriodTest {
    */
   @Test
   void theGracePeriodPausesWhileTheNodeIsPaused() {
-    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+    ExclusiveClientAttachLock.Claim claim = ExclusiveClientAttachLock.Claim.NONE.next(H1);
     assertThat(place.refusalReason(claim, env)).isPresent();
 
     passAtOnce(600);

@@ -10,8 +10,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskOperationGate;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -31,7 +31,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 class AttachedClientTest {
-  private static final AttachLock.Client HOST = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client HOST =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
   private static final int BLOCK = 512;
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
@@ -215,8 +216,8 @@ class AttachedClientTest {
   void aDetachIsRecordedEvenIfTheArrayIsStoppedNext() throws Exception {
     try (TestServer server = TestServer.start()) {
       for (int i = 0; i < 100; i++) {
-        AttachLock lock = AttachLock.ofThisProcess();
-        server.exports.add("vol", disk, "", false, lock, WriterLock.OPEN);
+        ExclusiveClientAttachLock lock = ExclusiveClientAttachLock.ofThisProcess();
+        server.exports.add("vol", disk, "", false, lock, ExportWriteAccessLock.OPEN);
         attach(server, false).detach();
         assertThat(server.exports.remove("vol")).isTrue();
         assertThat(lock.last().hasActiveHolder()).isFalse();

@@ -14,7 +14,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.nbd.RawClient.OptionReply;
@@ -100,7 +100,7 @@ class DiskFencingEnforcerTest {
       victim.receiveAll(); // The server has closed the connection.
       assertThat(answer).isNotDone();
       hold.release();
-      assertThat(answer.get().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(answer.get().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
     List<SimOperation.Logged> before = disk.log();
     byte[] then = new byte[MANY];
@@ -136,7 +136,7 @@ class DiskFencingEnforcerTest {
       victim.sendWrite(0, 1, 0, block(1));
       hold.awaitHeld(1);
       OptionReply answer = fence(survivor, node(2, 7));
-      assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_PLATFORM);
+      assertThat(answer.type()).isEqualTo(NbdProtocolConstants.REP_ERR_PLATFORM);
       assertThat(answer.text())
           .contains("node 2 (incarnation 7)")
           .contains("still in flight on the disk");
@@ -146,8 +146,8 @@ class DiskFencingEnforcerTest {
       hold.release();
       victim.receiveAll();
       OptionReply again = fence(survivor, node(2, 7));
-      while (again.type() != Nbd.REP_ACK) {
-        assertThat(again.type()).isEqualTo(Nbd.REP_ERR_PLATFORM);
+      while (again.type() != NbdProtocolConstants.REP_ACK) {
+        assertThat(again.type()).isEqualTo(NbdProtocolConstants.REP_ERR_PLATFORM);
         again = fence(survivor, node(2, 7));
       }
     }
@@ -156,7 +156,7 @@ class DiskFencingEnforcerTest {
   @Test
   void aFenceOutlivesTheServer() throws Exception {
     try (RawClient survivor = server.identified(node(1, 6))) {
-      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
     restart();
     for (long incarnation : new long[] {0, 3, 7}) {
@@ -174,9 +174,9 @@ class DiskFencingEnforcerTest {
   void aNodeFencedBetweenIdentificationAndOptGoIsRefused() throws Exception {
     try (RawClient victim = server.identified(node(2, 7));
         RawClient survivor = server.identified(node(1, 6))) {
-      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       OptionReply answer = victim.go("disk").getLast();
-      assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_POLICY);
+      assertThat(answer.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       assertThat(answer.text()).contains("fenced");
     }
   }
@@ -203,12 +203,13 @@ class DiskFencingEnforcerTest {
         RawClient third = server.using(node(3, 8));
         RawClient survivor = server.identified(node(1, 6))) {
       byte[] withItself = Bytes.concat(bytes(node(2, 7)), bytes(node(1, 6)));
-      assertThat(option(survivor, Nbd.OPT_FENCE, withItself).getFirst().type())
-          .isEqualTo(Nbd.REP_ERR_POLICY);
+      assertThat(option(survivor, NbdProtocolConstants.OPT_FENCE, withItself).getFirst().type())
+          .isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       second.sendWrite(0, 1, 0, block(1));
       assertThat(second.error(1)).isZero();
       byte[] both = Bytes.concat(bytes(node(2, 7)), bytes(node(3, 8)), bytes(node(4, 9)));
-      assertThat(option(survivor, Nbd.OPT_FENCE, both).getFirst().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(option(survivor, NbdProtocolConstants.OPT_FENCE, both).getFirst().type())
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
       second.assertClosed();
       third.assertClosed();
     }
@@ -220,8 +221,8 @@ class DiskFencingEnforcerTest {
   void aFencedNodeCannotFenceOthers() throws Exception {
     try (RawClient dead = server.identified(node(2, 7));
         RawClient survivor = server.identified(node(1, 6))) {
-      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(Nbd.REP_ACK);
-      assertThat(fence(dead, node(1, 6)).type()).isEqualTo(Nbd.REP_ERR_POLICY);
+      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(NbdProtocolConstants.REP_ACK);
+      assertThat(fence(dead, node(1, 6)).type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
     }
     server.using(node(1, 6)).close();
   }
@@ -233,13 +234,13 @@ class DiskFencingEnforcerTest {
       Files.delete(directory.resolve("fences.new"));
       Files.createDirectories(directory.resolve("fences.new").resolve("in the way"));
       OptionReply answer = fence(survivor, node(2, 7));
-      assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_PLATFORM);
+      assertThat(answer.type()).isEqualTo(NbdProtocolConstants.REP_ERR_PLATFORM);
       assertThat(answer.text()).contains("cannot be written");
       victim.assertClosed();
       assertThatIOException().isThrownBy(() -> server.using(node(2, 7)));
       Files.delete(directory.resolve("fences.new").resolve("in the way"));
       Files.delete(directory.resolve("fences.new"));
-      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(fence(survivor, node(2, 7)).type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
     restart();
     assertThatIOException().isThrownBy(() -> server.using(node(2, 7)));
@@ -250,15 +251,17 @@ class DiskFencingEnforcerTest {
   private RawClient anonymous(boolean readOnly) throws IOException {
     RawClient client = server.greeted();
     List<OptionReply> replies = client.go("disk");
-    assertThat(replies.getLast().type()).as(replies.getLast().text()).isEqualTo(Nbd.REP_ACK);
+    assertThat(replies.getLast().type())
+        .as(replies.getLast().text())
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     int flags =
         replies.stream()
             .map(OptionReply::buffer)
-            .filter(b -> b.remaining() == 12 && b.getShort(0) == Nbd.INFO_EXPORT)
+            .filter(b -> b.remaining() == 12 && b.getShort(0) == NbdProtocolConstants.INFO_EXPORT)
             .findFirst()
             .orElseThrow()
             .getShort(10);
-    assertThat((flags & Nbd.FLAG_READ_ONLY) != 0).isEqualTo(readOnly);
+    assertThat((flags & NbdProtocolConstants.FLAG_READ_ONLY) != 0).isEqualTo(readOnly);
     return client;
   }
 
@@ -281,7 +284,7 @@ class DiskFencingEnforcerTest {
     try (RawClient _ = server.using(node(1, 6));
         RawClient client = anonymous(true)) {
       client.sendWrite(0, 1, 0, block(3));
-      assertThat(client.error(1)).isEqualTo(Nbd.EPERM);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EPERM);
       assertThat(client.simpleRead(0, BLOCK)).containsOnly(0);
     }
     restart();
@@ -317,7 +320,7 @@ class DiskFencingEnforcerTest {
           .isThrownBy(() -> server.using(foreign))
           .withMessageContaining("node 1 (incarnation 6) of cluster " + FencedServer.CLUSTER);
       try (RawClient asker = server.identified(foreign)) {
-        assertThat(fence(asker, node(1, 6)).type()).isEqualTo(Nbd.REP_ERR_POLICY);
+        assertThat(fence(asker, node(1, 6)).type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       }
     }
   }
@@ -347,18 +350,23 @@ class DiskFencingEnforcerTest {
               noNode,
               wildNode,
               negative)) {
-        for (int option : new int[] {Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE}) {
-          assertThat(option(client, option, data).getLast().type()).isEqualTo(Nbd.REP_ERR_INVALID);
+        for (int option :
+            new int[] {NbdProtocolConstants.OPT_IDENTIFY, NbdProtocolConstants.OPT_FENCE}) {
+          assertThat(option(client, option, data).getLast().type())
+              .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
         }
       }
       assertThat(fence(client, node(2, 7)).type())
           .as("nobody has said who it is")
-          .isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(identify(client, node(1, 6)).getLast().type()).isEqualTo(Nbd.REP_ACK);
-      assertThat(identify(client, node(1, 6)).getLast().type()).isEqualTo(Nbd.REP_ACK);
-      assertThat(identify(client, node(3, 6)).getLast().type()).isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(fence(client, node(1, 6)).type()).isEqualTo(Nbd.REP_ERR_POLICY);
-      assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(identify(client, node(1, 6)).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
+      assertThat(identify(client, node(1, 6)).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
+      assertThat(identify(client, node(3, 6)).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(fence(client, node(1, 6)).type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
+      assertThat(client.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
     assertThat(Files.readString(server.state)).doesNotContain(" 2 7").doesNotContain(" 3 ");
   }
@@ -367,9 +375,10 @@ class DiskFencingEnforcerTest {
   void anotherServerDoesNotKnowTheOptions() throws Exception {
     try (TestServer other = TestServer.start().with("disk", disk);
         RawClient client = RawClient.greeted(other.address())) {
-      assertThat(identify(client, node(1, 6)).getLast().type()).isEqualTo(Nbd.REP_ERR_UNSUP);
-      assertThat(fence(client, node(2, 7)).type()).isEqualTo(Nbd.REP_ERR_UNSUP);
-      assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(identify(client, node(1, 6)).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ERR_UNSUP);
+      assertThat(fence(client, node(2, 7)).type()).isEqualTo(NbdProtocolConstants.REP_ERR_UNSUP);
+      assertThat(client.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
   }
 

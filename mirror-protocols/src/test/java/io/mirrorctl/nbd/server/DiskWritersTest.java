@@ -15,7 +15,7 @@ import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
 import io.mirrorctl.nbd.HostProgram;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.OtherHost;
 import io.mirrorctl.nbd.RawClient;
@@ -132,9 +132,9 @@ class DiskWritersTest {
     try (NbdDevice one = open("one")) {
       try (RawClient node = server.identified(node(1, 6))) {
         OptionReply answer = FencedServer.fence(node, node(2, 5));
-        assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_POLICY);
+        assertThat(answer.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
         assertThat(answer.text()).contains("one has the disk open for writing");
-        assertThat(node.go("disk").getLast().type()).isEqualTo(Nbd.REP_ERR_POLICY);
+        assertThat(node.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
       }
       restart();
       write(one, 0, 1);
@@ -222,9 +222,9 @@ class DiskWritersTest {
 
   private RawClient claimed(String name) throws IOException {
     RawClient client = server.greeted();
-    assertThat(client.option(Nbd.OPT_CLAIM, claim(name, 1)).getLast().type())
-        .isEqualTo(Nbd.REP_ACK);
-    assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_CLAIM, claim(name, 1)).getLast().type())
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
+    assertThat(client.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -323,7 +323,7 @@ class DiskWritersTest {
   @Test
   void invalidClaimsAreRefusedAndTheHandshakeContinues() throws Exception {
     byte[] good = claim("one", 1);
-    byte[] longName = claim("x".repeat(Nbd.MAX_STRING + 1), 1);
+    byte[] longName = claim("x".repeat(NbdProtocolConstants.MAX_STRING + 1), 1);
     try (RawClient client = server.greeted()) {
       for (byte[] data :
           List.of(
@@ -334,15 +334,16 @@ class DiskWritersTest {
               claim("one", -1),
               claim("a\0b", 1),
               longName)) {
-        assertThat(client.option(Nbd.OPT_CLAIM, data).getLast().type())
-            .isEqualTo(Nbd.REP_ERR_INVALID);
+        assertThat(client.option(NbdProtocolConstants.OPT_CLAIM, data).getLast().type())
+            .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
       }
-      assertThat(client.option(Nbd.OPT_CLAIM, good).getLast().type()).isEqualTo(Nbd.REP_ACK);
-      assertThat(client.option(Nbd.OPT_CLAIM, claim("two", 1)).getLast().type())
-          .isEqualTo(Nbd.REP_ERR_INVALID);
+      assertThat(client.option(NbdProtocolConstants.OPT_CLAIM, good).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
+      assertThat(client.option(NbdProtocolConstants.OPT_CLAIM, claim("two", 1)).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
       assertThat(FencedServer.identify(client, node(1, 6)).getLast().type())
-          .isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(client.go("disk").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
   }
 
@@ -354,15 +355,22 @@ class DiskWritersTest {
    */
   private int flags(RawClient client, boolean foreign) throws IOException {
     if (foreign) {
-      assertThat(client.option(Nbd.OPT_PEEK_EXPORT)).isEqualTo(Nbd.REP_ERR_UNSUP);
+      assertThat(client.option(NbdProtocolConstants.OPT_PEEK_EXPORT))
+          .isEqualTo(NbdProtocolConstants.REP_ERR_UNSUP);
     }
-    assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
-    client.meta(Nbd.OPT_SET_META_CONTEXT, "disk", Nbd.CONTEXT_BASE_ALLOCATION);
+    assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
+    client.meta(
+        NbdProtocolConstants.OPT_SET_META_CONTEXT,
+        "disk",
+        NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
     List<OptionReply> replies = client.go("disk");
-    assertThat(replies.getLast().type()).as(replies.getLast().text()).isEqualTo(Nbd.REP_ACK);
+    assertThat(replies.getLast().type())
+        .as(replies.getLast().text())
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     return replies.stream()
         .map(OptionReply::buffer)
-        .filter(b -> b.remaining() == 12 && b.getShort(0) == Nbd.INFO_EXPORT)
+        .filter(b -> b.remaining() == 12 && b.getShort(0) == NbdProtocolConstants.INFO_EXPORT)
         .findFirst()
         .orElseThrow()
         .getShort(10);
@@ -372,18 +380,25 @@ class DiskWritersTest {
   void onlyTheFirstAnonymousClientMayWrite() throws Exception {
     try (RawClient first = server.greeted();
         RawClient second = server.greeted()) {
-      assertThat(flags(first, true) & (Nbd.FLAG_READ_ONLY | Nbd.FLAG_CAN_MULTI_CONN)).isZero();
-      assertThat(flags(second, true) & Nbd.FLAG_READ_ONLY).isNotZero();
+      assertThat(
+              flags(first, true)
+                  & (NbdProtocolConstants.FLAG_READ_ONLY
+                      | NbdProtocolConstants.FLAG_CAN_MULTI_CONN))
+          .isZero();
+      assertThat(flags(second, true) & NbdProtocolConstants.FLAG_READ_ONLY).isNotZero();
       second.sendWrite(0, 1, 0, new byte[BLOCK]);
-      assertThat(second.error(1)).isEqualTo(Nbd.EPERM);
+      assertThat(second.error(1)).isEqualTo(NbdProtocolConstants.EPERM);
     }
   }
 
   @Test
   void aReleasedNodeFindsAgainWhatItWasOfferedByAReleasedServer() throws Exception {
     try (RawClient node = server.greeted()) {
-      assertThat(flags(node, false) & (Nbd.FLAG_READ_ONLY | Nbd.FLAG_CAN_MULTI_CONN))
-          .isEqualTo(Nbd.FLAG_CAN_MULTI_CONN);
+      assertThat(
+              flags(node, false)
+                  & (NbdProtocolConstants.FLAG_READ_ONLY
+                      | NbdProtocolConstants.FLAG_CAN_MULTI_CONN))
+          .isEqualTo(NbdProtocolConstants.FLAG_CAN_MULTI_CONN);
     }
   }
 
@@ -393,7 +408,7 @@ class DiskWritersTest {
         DiskOperationGate.uninterruptible(
             disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
     try (RawClient old = server.greeted()) {
-      assertThat(flags(old, false) & Nbd.FLAG_READ_ONLY).isZero();
+      assertThat(flags(old, false) & NbdProtocolConstants.FLAG_READ_ONLY).isZero();
       old.sendWrite(0, 1, 0, new byte[BLOCK]);
       hold.awaitHeld(1);
     }
@@ -403,7 +418,7 @@ class DiskWritersTest {
       awaitConnections(2);
       assertThat(flags).isNotDone();
       hold.release();
-      assertThat(flags.get() & Nbd.FLAG_READ_ONLY).isZero();
+      assertThat(flags.get() & NbdProtocolConstants.FLAG_READ_ONLY).isZero();
     }
   }
 

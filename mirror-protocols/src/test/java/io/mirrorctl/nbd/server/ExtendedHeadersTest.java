@@ -6,7 +6,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.nbd.RawClient.Chunk;
 import java.io.IOException;
@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(TestTimeout.SECONDS)
 class ExtendedHeadersTest {
   private static final long SIZE = 1L << 40;
-  private static final int PAYLOAD = Nbd.CMD_FLAG_PAYLOAD_LEN;
+  private static final int PAYLOAD = NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN;
 
   private final SimDisk disk = new SimDisk("disk", SIZE);
   private TestServer server;
@@ -31,7 +31,8 @@ class ExtendedHeadersTest {
   void connect() throws IOException {
     server = TestServer.start().with("vol", disk);
     client = RawClient.greeted(server.address());
-    assertThat(client.option(Nbd.OPT_EXTENDED_HEADERS)).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_EXTENDED_HEADERS))
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
   }
 
   @AfterEach
@@ -41,9 +42,13 @@ class ExtendedHeadersTest {
   }
 
   private void go() throws IOException {
-    assertThat(client.meta(Nbd.OPT_SET_META_CONTEXT, "vol", Nbd.CONTEXT_BASE_ALLOCATION))
+    assertThat(
+            client.meta(
+                NbdProtocolConstants.OPT_SET_META_CONTEXT,
+                "vol",
+                NbdProtocolConstants.CONTEXT_BASE_ALLOCATION))
         .isNotEmpty();
-    assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
   }
 
   private Chunk ask(int flags, int type, long offset, long length, byte... data)
@@ -61,25 +66,32 @@ class ExtendedHeadersTest {
     go();
     byte[] data = new byte[4096];
     Arrays.fill(data, (byte) 5);
-    Chunk written = ask(PAYLOAD | Nbd.CMD_FLAG_FUA, Nbd.CMD_WRITE, 8192, 4096, data);
-    assertThat(written.type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
+    Chunk written =
+        ask(
+            PAYLOAD | NbdProtocolConstants.CMD_FLAG_FUA,
+            NbdProtocolConstants.CMD_WRITE,
+            8192,
+            4096,
+            data);
+    assertThat(written.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_NONE);
     assertThat(disk.log().getLast().operation().options()).containsExactly(WriteOption.DURABLE);
     // QEMU sends writes in this form.
-    assertThat(ask(0, Nbd.CMD_WRITE, 8192, 4096, data).error()).isZero();
-    Chunk read = ask(0, Nbd.CMD_READ, 8192, 4096);
-    assertThat(read.type()).isEqualTo(Nbd.REPLY_TYPE_OFFSET_DATA);
+    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE, 8192, 4096, data).error()).isZero();
+    Chunk read = ask(0, NbdProtocolConstants.CMD_READ, 8192, 4096);
+    assertThat(read.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA);
     assertThat(read.buffer()).isEqualTo(ByteBuffer.allocate(4104).putLong(8192).put(data).flip());
-    assertThat(ask(0, Nbd.CMD_FLUSH, 0, 0).type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
+    assertThat(ask(0, NbdProtocolConstants.CMD_FLUSH, 0, 0).type())
+        .isEqualTo(NbdProtocolConstants.REPLY_TYPE_NONE);
   }
 
   @Test
   void oneRequestZeroesTrimsAndDescribesMoreThanFourGigabytes() throws IOException {
     go();
     int part = 65_536; // The disk allocates space in units of this size.
-    ask(PAYLOAD, Nbd.CMD_WRITE, 5L << 30, part, new byte[part]);
-    ask(PAYLOAD, Nbd.CMD_WRITE, 900L << 30, part, new byte[part]);
-    ByteBuffer map = ask(0, Nbd.CMD_BLOCK_STATUS, 0, SIZE).buffer();
-    assertThat(map.getInt()).isEqualTo(Negotiation.CONTEXT_ID);
+    ask(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 5L << 30, part, new byte[part]);
+    ask(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 900L << 30, part, new byte[part]);
+    ByteBuffer map = ask(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer();
+    assertThat(map.getInt()).isEqualTo(NbdServerHandshake.CONTEXT_ID);
     assertThat(map.getInt()).isEqualTo(5);
     long[] pairs = new long[10];
     map.asLongBuffer().get(pairs);
@@ -87,9 +99,10 @@ class ExtendedHeadersTest {
         .containsExactly(
             5L << 30, 3, part, 0, (895L << 30) - part, 3, part, 0, (124L << 30) - part, 3);
 
-    assertThat(ask(0, Nbd.CMD_TRIM, 0, 6L << 30).error()).isZero();
-    assertThat(ask(0, Nbd.CMD_WRITE_ZEROES, 6L << 30, SIZE - (6L << 30)).error()).isZero();
-    map = ask(0, Nbd.CMD_BLOCK_STATUS, 0, SIZE).buffer().position(4);
+    assertThat(ask(0, NbdProtocolConstants.CMD_TRIM, 0, 6L << 30).error()).isZero();
+    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 6L << 30, SIZE - (6L << 30)).error())
+        .isZero();
+    map = ask(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, SIZE).buffer().position(4);
     assertThat(map).isEqualTo(ByteBuffer.allocate(20).putInt(1).putLong(SIZE).putLong(3).flip());
   }
 
@@ -97,23 +110,28 @@ class ExtendedHeadersTest {
   void anUnexpectedPayloadIsSkipped() throws IOException {
     go();
     long before = disk.count(SimOperation.Kind.WRITE);
-    assertThat(ask(PAYLOAD, Nbd.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
-        .isEqualTo(Nbd.EINVAL);
-    assertThat(ask(PAYLOAD, Nbd.CMD_READ, 0, 512, new byte[512]).error()).isEqualTo(Nbd.EINVAL);
-    assertThat(ask(0, Nbd.CMD_READ, 0, -512).error()).isEqualTo(Nbd.EINVAL);
-    assertThat(ask(0, Nbd.CMD_WRITE_ZEROES, 512, -512).error()).isEqualTo(Nbd.ENOSPC);
-    assertThat(ask(0, Nbd.CMD_READ, 0, 512).error()).isZero();
+    assertThat(ask(PAYLOAD, NbdProtocolConstants.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
+        .isEqualTo(NbdProtocolConstants.EINVAL);
+    assertThat(ask(PAYLOAD, NbdProtocolConstants.CMD_READ, 0, 512, new byte[512]).error())
+        .isEqualTo(NbdProtocolConstants.EINVAL);
+    assertThat(ask(0, NbdProtocolConstants.CMD_READ, 0, -512).error())
+        .isEqualTo(NbdProtocolConstants.EINVAL);
+    assertThat(ask(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 512, -512).error())
+        .isEqualTo(NbdProtocolConstants.ENOSPC);
+    assertThat(ask(0, NbdProtocolConstants.CMD_READ, 0, 512).error()).isZero();
     assertThat(disk.count(SimOperation.Kind.WRITE)).isEqualTo(before);
-    client.send(RawClient.extendedRequest(PAYLOAD, Nbd.CMD_WRITE, 7, 0, -1));
+    client.send(RawClient.extendedRequest(PAYLOAD, NbdProtocolConstants.CMD_WRITE, 7, 0, -1));
     client.assertClosed();
   }
 
   @Test
   void extendedHeadersOverrideStructuredRepliesAndRequireOptGo() throws IOException {
-    assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ERR_EXT_HEADER_REQD);
-    assertThat(client.option(Nbd.OPT_EXTENDED_HEADERS, new byte[1]).getLast().type())
-        .isEqualTo(Nbd.REP_ERR_INVALID);
-    client.sendOption(Nbd.OPT_EXPORT_NAME, new byte[] {'v', 'o', 'l'});
+    assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+        .isEqualTo(NbdProtocolConstants.REP_ERR_EXT_HEADER_REQD);
+    assertThat(
+            client.option(NbdProtocolConstants.OPT_EXTENDED_HEADERS, new byte[1]).getLast().type())
+        .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+    client.sendOption(NbdProtocolConstants.OPT_EXPORT_NAME, new byte[] {'v', 'o', 'l'});
     client.assertClosed();
   }
 }

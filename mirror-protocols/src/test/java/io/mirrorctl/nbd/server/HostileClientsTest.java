@@ -12,7 +12,7 @@ import com.google.common.collect.Multiset;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.nbd.Certificates;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.RawClient;
 import java.io.IOException;
@@ -81,7 +81,8 @@ class HostileClientsTest {
         TestServer.start(config -> config.withTls(tls)).with("", new StrictDevice())) {
       for (int seed = 0; seed < Seeds.count(1000); seed++) {
         try (RawClient client = RawClient.greeted(server.address())) {
-          assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
+          assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+              .isEqualTo(NbdProtocolConstants.REP_ACK);
           client.send(HostileStream.likeTls(seed));
           client.sendNoMore();
           client.receiveAll();
@@ -163,7 +164,7 @@ class HostileClientsTest {
    */
   private static void assertAnsweredOnce(byte[] answer, int requests) {
     ByteBuffer in = ByteBuffer.wrap(answer);
-    while (in.getLong(in.position()) == Nbd.OPTION_REPLY_MAGIC) {
+    while (in.getLong(in.position()) == NbdProtocolConstants.OPTION_REPLY_MAGIC) {
       in.position(in.position() + 16);
       int length = in.getInt();
       in.position(in.position() + length);
@@ -176,12 +177,12 @@ class HostileClientsTest {
       int magic = in.getInt();
       boolean last = true;
       long cookie;
-      if (magic == Nbd.SIMPLE_REPLY_MAGIC) {
+      if (magic == NbdProtocolConstants.SIMPLE_REPLY_MAGIC) {
         in.getInt();
         cookie = in.getLong();
       } else {
-        assertThat(magic).isEqualTo(Nbd.STRUCTURED_REPLY_MAGIC);
-        last = (in.getShort() & Nbd.REPLY_FLAG_DONE) != 0;
+        assertThat(magic).isEqualTo(NbdProtocolConstants.STRUCTURED_REPLY_MAGIC);
+        last = (in.getShort() & NbdProtocolConstants.REPLY_FLAG_DONE) != 0;
         in.getShort();
         cookie = in.getLong();
         int length = in.getInt();

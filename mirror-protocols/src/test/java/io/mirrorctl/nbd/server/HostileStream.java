@@ -4,7 +4,7 @@ import static com.google.common.base.Preconditions.checkState;
 
 import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -18,16 +18,16 @@ import java.util.Random;
  */
 public final class HostileStream {
   private static final int[] OPTIONS = {
-    Nbd.OPT_EXPORT_NAME,
-    Nbd.OPT_LIST,
-    Nbd.OPT_PEEK_EXPORT,
-    Nbd.OPT_STARTTLS,
-    Nbd.OPT_INFO,
-    Nbd.OPT_GO,
-    Nbd.OPT_STRUCTURED_REPLY,
-    Nbd.OPT_LIST_META_CONTEXT,
-    Nbd.OPT_SET_META_CONTEXT,
-    Nbd.OPT_EXTENDED_HEADERS
+    NbdProtocolConstants.OPT_EXPORT_NAME,
+    NbdProtocolConstants.OPT_LIST,
+    NbdProtocolConstants.OPT_PEEK_EXPORT,
+    NbdProtocolConstants.OPT_STARTTLS,
+    NbdProtocolConstants.OPT_INFO,
+    NbdProtocolConstants.OPT_GO,
+    NbdProtocolConstants.OPT_STRUCTURED_REPLY,
+    NbdProtocolConstants.OPT_LIST_META_CONTEXT,
+    NbdProtocolConstants.OPT_SET_META_CONTEXT,
+    NbdProtocolConstants.OPT_EXTENDED_HEADERS
   };
 
   private final Random random;
@@ -53,7 +53,10 @@ public final class HostileStream {
         byte[] transmission = requests();
         wellFormed = random.nextBoolean();
         if (wellFormed) {
-          transmission = concat(transmission, RawClient.request(0, Nbd.CMD_DISC, requests, 0, 0));
+          transmission =
+              concat(
+                  transmission,
+                  RawClient.request(0, NbdProtocolConstants.CMD_DISC, requests, 0, 0));
         } else {
           transmission = mutated(transmission);
         }
@@ -109,7 +112,7 @@ public final class HostileStream {
   }
 
   private static void option(ByteArrayDataOutput out, int option, byte[] data) {
-    out.writeLong(Nbd.OPTION_MAGIC);
+    out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
     out.writeInt(option);
     out.writeInt(data.length);
     out.write(data);
@@ -118,26 +121,29 @@ public final class HostileStream {
   private static byte[] toTransmission(int headers) {
     return RawClient.bytes(out -> {
       option(out, headers, new byte[0]);
-      option(out, Nbd.OPT_SET_META_CONTEXT, contextData());
-      option(out, Nbd.OPT_GO, RawClient.goData("", Nbd.INFO_BLOCK_SIZE));
+      option(out, NbdProtocolConstants.OPT_SET_META_CONTEXT, contextData());
+      option(
+          out,
+          NbdProtocolConstants.OPT_GO,
+          RawClient.goData("", NbdProtocolConstants.INFO_BLOCK_SIZE));
     });
   }
 
   /** Returns the bytes that a client sends before its first request. */
   public static byte[] beforeRequests() {
-    return concat(clientFlags(), toTransmission(Nbd.OPT_STRUCTURED_REPLY));
+    return concat(clientFlags(), toTransmission(NbdProtocolConstants.OPT_STRUCTURED_REPLY));
   }
 
   /** Works like {@link #beforeRequests}, but negotiates extended headers. */
   public static byte[] beforeExtendedRequests() {
-    return concat(clientFlags(), toTransmission(Nbd.OPT_EXTENDED_HEADERS));
+    return concat(clientFlags(), toTransmission(NbdProtocolConstants.OPT_EXTENDED_HEADERS));
   }
 
   private static byte[] contextData() {
     return RawClient.bytes(out -> {
       RawClient.string(out, "");
       out.writeInt(1);
-      RawClient.string(out, Nbd.CONTEXT_BASE_ALLOCATION);
+      RawClient.string(out, NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
     });
   }
 
@@ -148,7 +154,9 @@ public final class HostileStream {
           switch (random.nextInt(4)) {
             case 0 -> new byte[0];
             case 1 -> contextData();
-            case 2 -> RawClient.goData("", Nbd.INFO_BLOCK_SIZE, Nbd.INFO_NAME);
+            case 2 ->
+                RawClient.goData(
+                    "", NbdProtocolConstants.INFO_BLOCK_SIZE, NbdProtocolConstants.INFO_NAME);
             default -> randomBytes(random.nextInt(60));
           };
       option(out, OPTIONS[random.nextInt(OPTIONS.length)], data);
@@ -162,18 +170,21 @@ public final class HostileStream {
     for (int i = 0; i < count; i++) {
       boolean sane = random.nextInt(5) > 0;
       int type = sane ? random.nextInt(8) : random.nextInt(1 << 16);
-      if (type == Nbd.CMD_DISC) {
-        type = Nbd.CMD_FLUSH;
+      if (type == NbdProtocolConstants.CMD_DISC) {
+        type = NbdProtocolConstants.CMD_FLUSH;
       }
       int flags = random.nextInt(4) > 0 ? random.nextInt(2) : random.nextInt(1 << 16);
       long offset = 512L * random.nextInt(StrictDevice.SIZE / 512 + 2);
-      long length = 512L * random.nextInt(type == Nbd.CMD_WRITE ? 8 : 300);
+      long length = 512L * random.nextInt(type == NbdProtocolConstants.CMD_WRITE ? 8 : 300);
       if (!sane) {
         offset = random.nextLong();
-        length = type == Nbd.CMD_WRITE ? random.nextInt(5000) : random.nextInt() & 0xffffffffL;
+        length =
+            type == NbdProtocolConstants.CMD_WRITE
+                ? random.nextInt(5000)
+                : random.nextInt() & 0xffffffffL;
       }
       out.write(RawClient.request(flags, type, requests++, offset, length));
-      if (type == Nbd.CMD_WRITE) {
+      if (type == NbdProtocolConstants.CMD_WRITE) {
         out.write(randomBytes((int) length));
       }
     }
@@ -216,20 +227,23 @@ public final class HostileStream {
   public static List<StrictDevice.Change> changesIn(byte[] transmission, boolean extended) {
     List<StrictDevice.Change> changes = new ArrayList<>();
     ByteBuffer in = ByteBuffer.wrap(transmission);
-    int bytes = extended ? Nbd.EXTENDED_REQUEST_BYTES : Nbd.REQUEST_BYTES;
-    int magic = extended ? Nbd.EXTENDED_REQUEST_MAGIC : Nbd.REQUEST_MAGIC;
+    int bytes =
+        extended ? NbdProtocolConstants.EXTENDED_REQUEST_BYTES : NbdProtocolConstants.REQUEST_BYTES;
+    int magic =
+        extended ? NbdProtocolConstants.EXTENDED_REQUEST_MAGIC : NbdProtocolConstants.REQUEST_MAGIC;
     while (in.remaining() >= bytes && in.getInt() == magic) {
       int flags = Short.toUnsignedInt(in.getShort());
       int type = Short.toUnsignedInt(in.getShort());
       in.getLong();
       long offset = in.getLong();
       long length = extended ? in.getLong() : Integer.toUnsignedLong(in.getInt());
-      if (type == Nbd.CMD_DISC) {
+      if (type == NbdProtocolConstants.CMD_DISC) {
         break;
       }
       ByteBuffer data = ByteBuffer.allocate(0);
       boolean hasData =
-          type == Nbd.CMD_WRITE || (extended && (flags & Nbd.CMD_FLAG_PAYLOAD_LEN) != 0);
+          type == NbdProtocolConstants.CMD_WRITE
+              || (extended && (flags & NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN) != 0);
       if (hasData) {
         if (length < 0 || length > in.remaining()) {
           break;
@@ -237,11 +251,11 @@ public final class HostileStream {
         data = in.slice(in.position(), (int) length);
         in.position(in.position() + (int) length);
       }
-      if (extended && type == Nbd.CMD_WRITE) {
-        flags &= ~Nbd.CMD_FLAG_PAYLOAD_LEN;
+      if (extended && type == NbdProtocolConstants.CMD_WRITE) {
+        flags &= ~NbdProtocolConstants.CMD_FLAG_PAYLOAD_LEN;
       }
       if (isChange(flags, type) && isInside(offset, length)) {
-        add(changes, type, offset, length, (flags & Nbd.CMD_FLAG_FUA) != 0, data);
+        add(changes, type, offset, length, (flags & NbdProtocolConstants.CMD_FLAG_FUA) != 0, data);
       }
     }
     return changes;
@@ -250,9 +264,12 @@ public final class HostileStream {
   private static boolean isChange(int flags, int type) {
     int known =
         switch (type) {
-          case Nbd.CMD_WRITE, Nbd.CMD_TRIM -> Nbd.CMD_FLAG_FUA;
-          case Nbd.CMD_WRITE_ZEROES ->
-              Nbd.CMD_FLAG_FUA | Nbd.CMD_FLAG_NO_HOLE | Nbd.CMD_FLAG_FAST_ZERO;
+          case NbdProtocolConstants.CMD_WRITE, NbdProtocolConstants.CMD_TRIM ->
+              NbdProtocolConstants.CMD_FLAG_FUA;
+          case NbdProtocolConstants.CMD_WRITE_ZEROES ->
+              NbdProtocolConstants.CMD_FLAG_FUA
+                  | NbdProtocolConstants.CMD_FLAG_NO_HOLE
+                  | NbdProtocolConstants.CMD_FLAG_FAST_ZERO;
           default -> -1;
         };
     return known != -1 && (flags & ~known) == 0;
@@ -275,10 +292,14 @@ public final class HostileStream {
       boolean durable,
       ByteBuffer data) {
     if (length > 0) {
-      checkState(type != Nbd.CMD_WRITE || length <= 64 << 10, "a write in pieces");
+      checkState(type != NbdProtocolConstants.CMD_WRITE || length <= 64 << 10, "a write in pieces");
       changes.add(
           new StrictDevice.Change(
-              type, offset, length, durable, type == Nbd.CMD_WRITE ? data.hashCode() : 0));
+              type,
+              offset,
+              length,
+              durable,
+              type == NbdProtocolConstants.CMD_WRITE ? data.hashCode() : 0));
     }
   }
 }

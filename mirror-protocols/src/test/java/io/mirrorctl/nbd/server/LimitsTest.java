@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
@@ -39,10 +39,11 @@ class LimitsTest {
           RawClient second = RawClient.greeted(server.address());
           RawClient third = RawClient.greeted(server.address())) {
         RawClient.OptionReply refusal = third.go("vol").getLast();
-        assertThat(refusal.type()).isEqualTo(Nbd.REP_ERR_POLICY);
+        assertThat(refusal.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
         assertThat(refusal.text()).contains("there are 2 connections already");
         assertThat(first.structuredRead(0, 512)).containsOnly(0);
-        assertThat(second.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
+        assertThat(second.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+            .isEqualTo(NbdProtocolConstants.REP_ACK);
       }
       await().until(() -> server.server.connections() == 0);
       server.client("vol", true).close();
@@ -95,7 +96,8 @@ class LimitsTest {
 
   private static RawClient asking(TestServer server) throws IOException {
     RawClient client = RawClient.greeted(server.address());
-    assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -111,7 +113,7 @@ class LimitsTest {
       try (RawClient silent = silent(server)) {
         silent.assertClosed();
       }
-      assertThat(person.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(person.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     }
   }
 
@@ -138,9 +140,9 @@ class LimitsTest {
         RawClient inPayload = server.client("vol", true);
         RawClient inRefused = server.client("vol", true)) {
       inHeader.send(new byte[] {0x25});
-      inPayload.sendRequest(0, Nbd.CMD_WRITE, 1, 0, 4096);
+      inPayload.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 0, 4096);
       inPayload.send(new byte[100]);
-      inRefused.sendRequest(0, Nbd.CMD_WRITE, 1, 1, 4096);
+      inRefused.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 1, 4096);
       inHeader.assertClosed();
       inPayload.assertClosed();
       inRefused.assertClosed();
@@ -162,7 +164,7 @@ class LimitsTest {
         RawClient greedy = server.client("vol", false);
         RawClient other = server.client("vol", true)) {
       for (int i = 0; i < 8; i++) {
-        greedy.sendRequest(0, Nbd.CMD_READ, i, 0, 4 * MEBIBYTE);
+        greedy.sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 4 * MEBIBYTE);
       }
       await().until(() -> server.server.bytesInFlight() > 0 || server.server.connections() == 1);
       assertThat(other.structuredRead(0, MEBIBYTE)).containsOnly(0);
@@ -185,7 +187,7 @@ class LimitsTest {
       List<RawClient> hogs = List.of(first, second, third, fourth);
       for (RawClient client : hogs) {
         for (int i = 0; i < 20; i++) {
-          client.sendRequest(0, Nbd.CMD_READ, i, 0, MEBIBYTE);
+          client.sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, MEBIBYTE);
         }
       }
       hold.awaitHeld(64);
@@ -266,7 +268,7 @@ class LimitsTest {
         RawClient client = server.client("vol", true)) {
       byte[] data = new byte[100 * 512];
       Arrays.fill(data, (byte) 9);
-      client.sendWrite(Nbd.CMD_FLAG_FUA, 1, 512, data);
+      client.sendWrite(NbdProtocolConstants.CMD_FLAG_FUA, 1, 512, data);
       assertThat(client.error(1)).isZero();
       assertThat(client.structuredRead(512, data.length)).isEqualTo(data);
       assertThat(disk.log())
@@ -281,8 +283,8 @@ class LimitsTest {
     var growing = new Resized(disk, 1 << 20, 32 << 20);
     try (var server = TestServer.start().with("vol", growing);
         RawClient before = server.client("vol", false)) {
-      before.sendRequest(0, Nbd.CMD_READ, 1, 1 << 20, 512);
-      assertThat(before.error(1)).isEqualTo(Nbd.EINVAL);
+      before.sendRequest(0, NbdProtocolConstants.CMD_READ, 1, 1 << 20, 512);
+      assertThat(before.error(1)).isEqualTo(NbdProtocolConstants.EINVAL);
       growing.size = 2 << 20;
       try (RawClient after = RawClient.greeted(server.address())) {
         var replies = after.go("vol");

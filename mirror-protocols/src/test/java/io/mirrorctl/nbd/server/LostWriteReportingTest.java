@@ -9,8 +9,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
-import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
@@ -44,7 +44,7 @@ class LostWriteReportingTest {
   }
 
   private static int flush(RawClient client) throws IOException {
-    client.sendRequest(0, Nbd.CMD_FLUSH, 7, 0, 0);
+    client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 7, 0, 0);
     return client.error(7);
   }
 
@@ -64,7 +64,7 @@ class LostWriteReportingTest {
         RawClient two = writer()) {
       disk.inject(SimFault.flushes(IoFailure.OTHER).once());
       for (RawClient client : new RawClient[] {one, two}) {
-        assertThat(flush(client)).isEqualTo(Nbd.EIO);
+        assertThat(flush(client)).isEqualTo(NbdProtocolConstants.EIO);
         assertThat(flush(client)).isZero();
       }
     }
@@ -74,7 +74,7 @@ class LostWriteReportingTest {
   void aConnectionOpenedAfterALossIsNotNotified() throws IOException {
     assertThat(copy()).isZero();
     disk.inject(SimFault.flushes(IoFailure.OTHER).once());
-    assertThat(copy()).isEqualTo(Nbd.EIO);
+    assertThat(copy()).isEqualTo(NbdProtocolConstants.EIO);
     assertThat(copy()).isZero();
   }
 
@@ -104,7 +104,7 @@ class LostWriteReportingTest {
     return NbdDevice.attach(
         NbdUri.parse(server.uri("vol")),
         NbdClientConfig.DEFAULT,
-        new AttachLock.Client(new UUID(1, 1), "h1"),
+        new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1"),
         returns,
         StallTolerantClock.env());
   }

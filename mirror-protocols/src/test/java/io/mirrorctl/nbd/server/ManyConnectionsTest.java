@@ -8,7 +8,7 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.DiskOperationGate;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import java.io.IOException;
 import java.time.Duration;
@@ -137,7 +137,9 @@ class ManyConnectionsTest {
   @Test
   void aClientThatStopsInTheMiddleOfARequestBlocksNoOther() throws Exception {
     connect(4);
-    byte[] request = Bytes.concat(RawClient.request(0, Nbd.CMD_WRITE, 7, BLOCK, BLOCK), filled(7));
+    byte[] request =
+        Bytes.concat(
+            RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, BLOCK, BLOCK), filled(7));
     for (int stop : new int[] {10, 28, 1000}) {
       gather();
       clients.getFirst().send(Arrays.copyOf(request, stop));
@@ -152,7 +154,7 @@ class ManyConnectionsTest {
   void aConnectionThatEndsInTheMiddleOfARequestIsGone() throws Exception {
     for (int stop : new int[] {10, 28, 1000}) {
       connect(4);
-      byte[] request = RawClient.request(0, Nbd.CMD_WRITE, 7, BLOCK, BLOCK);
+      byte[] request = RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, BLOCK, BLOCK);
       RawClient leaving = clients.removeFirst();
       leaving.send(Arrays.copyOf(request, stop));
       useAll(0);
@@ -176,8 +178,9 @@ class ManyConnectionsTest {
         write(inPayload, REGION, 1);
         write(idle, 2 * REGION, 1);
       }
-      inHeader.send(Arrays.copyOf(RawClient.request(0, Nbd.CMD_WRITE, 7, 0, BLOCK), 10));
-      inPayload.send(RawClient.request(0, Nbd.CMD_WRITE, 7, REGION, BLOCK));
+      inHeader.send(
+          Arrays.copyOf(RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, 0, BLOCK), 10));
+      inPayload.send(RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 7, REGION, BLOCK));
       inPayload.send(new byte[1000]);
       inHeader.assertClosed();
       inPayload.assertClosed();
@@ -189,7 +192,7 @@ class ManyConnectionsTest {
   void aClientThatReadsNoRepliesBlocksNoOther() throws Exception {
     connect(4);
     for (int i = 0; i < 50; i++) {
-      clients.getFirst().sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
+      clients.getFirst().sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 128 << 10);
     }
     useAll(1);
     gather(1);
@@ -209,7 +212,7 @@ class ManyConnectionsTest {
       useAll(0);
       assertThat(admission.isDone()).isFalse();
       hold.release();
-      assertThat(admission.get()).isEqualTo(Nbd.REP_ACK);
+      assertThat(admission.get()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(next.simpleRead(BLOCK, BLOCK)).containsOnly(7);
     }
   }
@@ -233,13 +236,13 @@ class ManyConnectionsTest {
   void aRequestThatCannotStartImmediatelyRunsOnAnotherThread() throws Exception {
     connect(3);
     RawClient client = clients.getFirst();
-    client.sendRequest(0, Nbd.CMD_FLUSH, 3, 0, 0);
+    client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 3, 0, 0);
     assertThat(client.error(3)).isZero();
     gather();
     client.sendRequest(0, 99, 4, 0, 0);
-    assertThat(client.error(4)).isEqualTo(Nbd.EINVAL);
+    assertThat(client.error(4)).isEqualTo(NbdProtocolConstants.EINVAL);
     gather();
-    client.sendRequest(0, Nbd.CMD_DISC, 5, 0, 0);
+    client.sendRequest(0, NbdProtocolConstants.CMD_DISC, 5, 0, 0);
     client.assertClosed();
     clients.removeFirst().close();
     useAll(0);
@@ -260,9 +263,9 @@ class ManyConnectionsTest {
     DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, o -> o.offset() == BLOCK);
     clients.get(0).sendWrite(0, 7, BLOCK, filled(7));
     hold.awaitHeld(1);
-    clients.get(1).send(RawClient.request(0, Nbd.CMD_WRITE, 8, 2 * BLOCK, BLOCK));
+    clients.get(1).send(RawClient.request(0, NbdProtocolConstants.CMD_WRITE, 8, 2 * BLOCK, BLOCK));
     for (int i = 0; i < 50; i++) {
-      clients.get(2).sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
+      clients.get(2).sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 128 << 10);
     }
     clients.get(3).sendWrite(0, 9, 3 * BLOCK, filled(9));
     clients.get(3).close();
@@ -313,7 +316,7 @@ class ManyConnectionsTest {
           long offset = region + (long) block * BLOCK;
           switch (random.nextInt(20)) {
             case 0 -> {
-              client.sendRequest(0, Nbd.CMD_FLUSH, i, 0, 0);
+              client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, i, 0, 0);
               assertThat(client.error(i)).isZero();
             }
             case 1 -> { // Send two requests at a time.
@@ -328,7 +331,8 @@ class ManyConnectionsTest {
                 assertThat(client.structuredRead(offset, BLOCK)).containsOnly(expected[block]);
             default -> {
               expected[block] = (byte) i;
-              client.sendWrite(i % 7 == 0 ? Nbd.CMD_FLAG_FUA : 0, i, offset, filled(i));
+              client.sendWrite(
+                  i % 7 == 0 ? NbdProtocolConstants.CMD_FLAG_FUA : 0, i, offset, filled(i));
               assertThat(client.error(i)).isZero();
             }
           }

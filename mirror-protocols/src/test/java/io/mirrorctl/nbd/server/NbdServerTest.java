@@ -11,7 +11,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -170,7 +170,7 @@ class NbdServerTest {
         try (RawClient client = RawClient.onExport(address, "vol", false)) {
           // Request more data than the socket buffer holds, so that the server has to wait for its
           // client.
-          client.sendRequest(0, Nbd.CMD_READ, 1, 0, 4 << 20);
+          client.sendRequest(0, NbdProtocolConstants.CMD_READ, 1, 0, 4 << 20);
           if (i % 2 == 0) {
             assertThat(client.simpleReply(1)).isZero();
             client.receive(4 << 20);
@@ -203,7 +203,8 @@ class NbdServerTest {
       try (RawClient lone = RawClient.onExport(address, "vol", true);
           RawClient many = RawClient.onExport(address, "vol", true);
           RawClient greeted = RawClient.greeted(address)) {
-        assertThat(greeted.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
+        assertThat(greeted.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+            .isEqualTo(NbdProtocolConstants.REP_ACK);
         lone.structuredRead(0, 512);
         for (int i = 0; i < 100; i++) {
           many.sendWrite(0, i, 4096L * i, new byte[4096]);
@@ -231,7 +232,7 @@ class NbdServerTest {
       await().until(() -> server.exports.allowWrites("vol", false).isEmpty());
       try (RawClient reader = server.client("vol", true)) {
         reader.sendWrite(0, 2, 0, new byte[512]);
-        assertThat(reader.error(2)).isEqualTo(Nbd.EPERM);
+        assertThat(reader.error(2)).isEqualTo(NbdProtocolConstants.EPERM);
         assertThat(reader.structuredRead(0, 512)).hasSize(512);
         assertThat(server.exports.allowWrites("vol", false)).as("readers do not count").isEmpty();
 

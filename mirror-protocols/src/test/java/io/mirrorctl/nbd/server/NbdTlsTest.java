@@ -9,7 +9,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.HostProgram;
 import io.mirrorctl.nbd.HostProgram.Result;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.NbdTls.Mode;
 import io.mirrorctl.nbd.RawClient;
@@ -78,22 +78,25 @@ class NbdTlsTest {
       try (RawClient client = RawClient.greeted(server.address())) {
         for (int option :
             new int[] {
-              Nbd.OPT_LIST,
-              Nbd.OPT_INFO,
-              Nbd.OPT_GO,
-              Nbd.OPT_STRUCTURED_REPLY,
-              Nbd.OPT_SET_META_CONTEXT,
-              Nbd.OPT_LIST_META_CONTEXT,
-              Nbd.OPT_EXTENDED_HEADERS,
+              NbdProtocolConstants.OPT_LIST,
+              NbdProtocolConstants.OPT_INFO,
+              NbdProtocolConstants.OPT_GO,
+              NbdProtocolConstants.OPT_STRUCTURED_REPLY,
+              NbdProtocolConstants.OPT_SET_META_CONTEXT,
+              NbdProtocolConstants.OPT_LIST_META_CONTEXT,
+              NbdProtocolConstants.OPT_EXTENDED_HEADERS,
               4711
             }) {
-          assertThat(client.option(option)).isEqualTo(Nbd.REP_ERR_TLS_REQD);
+          assertThat(client.option(option)).isEqualTo(NbdProtocolConstants.REP_ERR_TLS_REQD);
         }
-        assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ERR_TLS_REQD);
-        assertThat(client.option(Nbd.OPT_ABORT)).isEqualTo(Nbd.REP_ACK);
+        assertThat(client.go("vol").getLast().type())
+            .isEqualTo(NbdProtocolConstants.REP_ERR_TLS_REQD);
+        assertThat(client.option(NbdProtocolConstants.OPT_ABORT))
+            .isEqualTo(NbdProtocolConstants.REP_ACK);
       }
       try (RawClient client = RawClient.greeted(server.address())) {
-        client.sendOption(Nbd.OPT_EXPORT_NAME, "vol".getBytes(StandardCharsets.UTF_8));
+        client.sendOption(
+            NbdProtocolConstants.OPT_EXPORT_NAME, "vol".getBytes(StandardCharsets.UTF_8));
         client.assertClosed();
       }
       assertThat(disk.log()).isEmpty();
@@ -115,11 +118,11 @@ class NbdTlsTest {
           RawClient client = RawClient.greeted(server.address())) {
         client.send(
             RawClient.bytes(out -> {
-              out.writeLong(Nbd.OPTION_MAGIC);
-              out.writeInt(Nbd.OPT_STARTTLS);
+              out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
+              out.writeInt(NbdProtocolConstants.OPT_STARTTLS);
               out.writeInt(0);
-              out.writeLong(Nbd.OPTION_MAGIC);
-              out.writeInt(Nbd.OPT_STRUCTURED_REPLY);
+              out.writeLong(NbdProtocolConstants.OPTION_MAGIC);
+              out.writeInt(NbdProtocolConstants.OPT_STRUCTURED_REPLY);
               out.writeInt(0);
             }));
         client.assertClosed();
@@ -133,15 +136,21 @@ class NbdTlsTest {
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.ALLOW));
         RawClient client = RawClient.greeted(server.address())) {
-      assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
-      client.meta(Nbd.OPT_SET_META_CONTEXT, "vol", Nbd.CONTEXT_BASE_ALLOCATION);
-      assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
+      assertThat(client.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
+      client.meta(
+          NbdProtocolConstants.OPT_SET_META_CONTEXT,
+          "vol",
+          NbdProtocolConstants.CONTEXT_BASE_ALLOCATION);
+      assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
       client.startTls(context);
-      assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(client.simpleRead(0, 512)).containsOnly(0);
-      client.sendRequest(0, Nbd.CMD_BLOCK_STATUS, 1, 0, 512);
-      assertThat(client.simpleReply(1)).isEqualTo(Nbd.EINVAL);
+      client.sendRequest(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 1, 0, 512);
+      assertThat(client.simpleReply(1)).isEqualTo(NbdProtocolConstants.EINVAL);
     }
   }
 
@@ -149,9 +158,10 @@ class NbdTlsTest {
   void nonTlsDataAfterTheAcknowledgementClosesTheConnection() throws IOException {
     try (var server = server(tls(Mode.REQUIRE));
         RawClient client = RawClient.greeted(server.address())) {
-      assertThat(client.option(Nbd.OPT_STARTTLS, new byte[1]).getLast().type())
-          .isEqualTo(Nbd.REP_ERR_INVALID);
-      assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
+      assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS, new byte[1]).getLast().type())
+          .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
+      assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+          .isEqualTo(NbdProtocolConstants.REP_ACK);
       client.send(new byte[100]);
       // The server may send at most a TLS alert.
       assertThat(client.receiveAll()).hasSizeLessThan(64);
@@ -173,7 +183,8 @@ class NbdTlsTest {
 
   private static RawClient beginning(TestServer server) throws IOException {
     RawClient client = RawClient.greeted(server.address());
-    assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
@@ -185,7 +196,7 @@ class NbdTlsTest {
     try (var server = server(tls(Mode.REQUIRE));
         RawClient client = beginning(server)) {
       client.startTls(context);
-      assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(client.simpleRead(0, 4096)).containsOnly(0);
     }
   }
@@ -214,7 +225,7 @@ class NbdTlsTest {
     context.init(null, TlsContexts.authorities(by.file("ca-cert.pem")), null);
     try (RawClient client = beginning(server)) {
       client.startTls(context);
-      return client.go("vol").getLast().type() == Nbd.REP_ACK;
+      return client.go("vol").getLast().type() == NbdProtocolConstants.REP_ACK;
     } catch (SSLException e) {
       return false;
     }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -120,7 +120,7 @@ class SessionEndTest {
     }
     try (RawClient second = RawClient.refused(server.address(), "vol", "closed connection")) {
       hold.release();
-      assertThat(second.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(second.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(second.simpleRead(0, 4096)).containsOnly(1);
     }
   }
@@ -137,7 +137,7 @@ class SessionEndTest {
       var answer = CompletableFuture.supplyAsync(() -> go(second), threads);
       assertThat(answer).isNotDone();
       hold.release();
-      assertThat(answer.get()).isEqualTo(Nbd.REP_ACK);
+      assertThat(answer.get()).isEqualTo(NbdProtocolConstants.REP_ACK);
       assertThat(second.simpleRead(0, 4096)).containsOnly(1);
     }
   }
@@ -159,7 +159,8 @@ class SessionEndTest {
       hold.awaitHeld(1);
     }
     try (RawClient second = RawClient.greeted(server.address())) {
-      second.sendOption(Nbd.OPT_EXPORT_NAME, "vol".getBytes(StandardCharsets.UTF_8));
+      second.sendOption(
+          NbdProtocolConstants.OPT_EXPORT_NAME, "vol".getBytes(StandardCharsets.UTF_8));
       second.assertClosed();
     }
     hold.release();
@@ -170,7 +171,7 @@ class SessionEndTest {
     DiskOperationGate hold =
         DiskOperationGate.uninterruptible(disk, operation -> operation.offset() == 0);
     try (RawClient client = client()) {
-      client.sendRequest(0, Nbd.CMD_READ, 1, 0, 4096);
+      client.sendRequest(0, NbdProtocolConstants.CMD_READ, 1, 0, 4096);
       hold.awaitHeld(1);
     }
     try (RawClient second = client()) {
@@ -196,7 +197,7 @@ class SessionEndTest {
         for (int i = 0; i < 6; i++) {
           assertThat(client.chunk().error()).isZero();
         }
-        assertThat(second.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+        assertThat(second.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
       }
     }
   }
@@ -237,7 +238,7 @@ class SessionEndTest {
         }
       }
       try (RawClient second = client()) {
-        second.sendWrite(Nbd.CMD_FLAG_FUA, 1, 0, filled(round));
+        second.sendWrite(NbdProtocolConstants.CMD_FLAG_FUA, 1, 0, filled(round));
         assertThat(second.error(1)).isZero();
       }
       while (server.server.connections() > 0) {
@@ -254,12 +255,12 @@ class SessionEndTest {
     try (RawClient client = client()) {
       client.sendWrite(0, 1, 0, filled(1));
       hold.awaitHeld(1);
-      client.sendRequest(0, Nbd.CMD_DISC, 2, 0, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_DISC, 2, 0, 0);
       try (RawClient second = RawClient.refused(server.address(), "vol", "closed connection")) {
         hold.release();
         assertThat(client.error(1)).isZero();
         client.assertClosed();
-        assertThat(second.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+        assertThat(second.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
         assertThat(second.simpleRead(0, 4096)).containsOnly(1);
       }
     }
@@ -277,12 +278,12 @@ class SessionEndTest {
       await().until(() -> server.exports.names().isEmpty());
       await()
           .untilAsserted(() -> {
-            client.sendRequest(0, Nbd.CMD_READ, 2, 0, 512);
-            assertThat(client.error(2)).isEqualTo(Nbd.ESHUTDOWN);
+            client.sendRequest(0, NbdProtocolConstants.CMD_READ, 2, 0, 512);
+            assertThat(client.error(2)).isEqualTo(NbdProtocolConstants.ESHUTDOWN);
           });
       assertThat(removal.isDone()).isFalse();
       try (RawClient late = RawClient.greeted(server.address())) {
-        assertThat(late.go("vol").getLast().type()).isEqualTo(Nbd.REP_ERR_UNKNOWN);
+        assertThat(late.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ERR_UNKNOWN);
       }
       hold.release();
       assertThat(removal.get()).isTrue();
@@ -302,7 +303,7 @@ class SessionEndTest {
           threads.submit(() -> {
             try {
               for (long i = 0; true; i++) {
-                client.sendRequest(0, Nbd.CMD_FLUSH, i, 0, 0);
+                client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, i, 0, 0);
                 if (i >= 3) {
                   client.chunk();
                 }
@@ -358,7 +359,7 @@ class SessionEndTest {
   @Test
   void aClientThatVanishesInTheMiddleOfARequestLeavesNothingBehind() throws Exception {
     try (RawClient client = client()) {
-      client.sendRequest(0, Nbd.CMD_WRITE, 1, 0, 1 << 20);
+      client.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 0, 1 << 20);
       client.send(new byte[1000]);
       await().until(() -> server.server.bytesInFlight() == 1 << 20);
     }

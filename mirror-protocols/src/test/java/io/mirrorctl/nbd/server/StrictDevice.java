@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
@@ -66,7 +66,7 @@ public final class StrictDevice implements BlockDevice {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) {
     check("write", offset, from.remaining(), isDirectAndAligned(from));
-    change(Nbd.CMD_WRITE, offset, from.remaining(), options, from.hashCode());
+    change(NbdProtocolConstants.CMD_WRITE, offset, from.remaining(), options, from.hashCode());
     from.position(from.limit());
   }
 
@@ -81,13 +81,13 @@ public final class StrictDevice implements BlockDevice {
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) {
     check("discard", offset, length, true);
-    change(Nbd.CMD_TRIM, offset, length, options, 0);
+    change(NbdProtocolConstants.CMD_TRIM, offset, length, options, 0);
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) {
     check("zeroes", offset, length, true);
-    change(Nbd.CMD_WRITE_ZEROES, offset, length, options, 0);
+    change(NbdProtocolConstants.CMD_WRITE_ZEROES, offset, length, options, 0);
   }
 
   @Override

@@ -7,7 +7,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.DiskOperationGate;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.TlsContexts;
@@ -66,15 +66,16 @@ class TlsSessionEndTest {
     SSLContext context = SSLContext.getInstance(version);
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     RawClient client = RawClient.greeted(server.address());
-    assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.option(NbdProtocolConstants.OPT_STARTTLS))
+        .isEqualTo(NbdProtocolConstants.REP_ACK);
     client.startTls(context);
-    assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    assertThat(client.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
     return client;
   }
 
   private void holdReads(RawClient client) throws Exception {
     for (int i = 0; i < HELD; i++) {
-      client.sendRequest(0, Nbd.CMD_READ, i, BLOCK, BLOCK);
+      client.sendRequest(0, NbdProtocolConstants.CMD_READ, i, BLOCK, BLOCK);
     }
     hold.awaitHeld(HELD);
   }

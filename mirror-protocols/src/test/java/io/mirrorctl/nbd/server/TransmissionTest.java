@@ -11,7 +11,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.nbd.RawClient.Chunk;
 import java.io.IOException;
@@ -35,7 +35,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Timeout(TestTimeout.SECONDS)
 class TransmissionTest {
   private static final int SIZE = 40 << 20;
-  private static final int FUA = Nbd.CMD_FLAG_FUA;
+  private static final int FUA = NbdProtocolConstants.CMD_FLAG_FUA;
 
   private final SimDisk disk = new SimDisk("disk", SIZE);
   private TestServer server;
@@ -88,17 +88,17 @@ class TransmissionTest {
       client.sendWrite(FUA, 1, 0, pattern(4096, 1));
       assertThat(client.error(1)).isZero();
       assertThat(lastOperation().options()).containsExactly(WriteOption.DURABLE);
-      client.sendRequest(FUA, Nbd.CMD_WRITE_ZEROES, 2, 0, 4096);
+      client.sendRequest(FUA, NbdProtocolConstants.CMD_WRITE_ZEROES, 2, 0, 4096);
       assertThat(client.error(2)).isZero();
       assertThat(lastOperation().options()).containsExactly(WriteOption.DURABLE);
-      client.sendRequest(FUA, Nbd.CMD_TRIM, 3, 0, 4096);
+      client.sendRequest(FUA, NbdProtocolConstants.CMD_TRIM, 3, 0, 4096);
       assertThat(client.error(3)).isZero();
       assertThat(lastOperation().options()).containsExactly(WriteOption.DURABLE);
-      client.sendRequest(FUA, Nbd.CMD_FLUSH, 4, 0, 0);
+      client.sendRequest(FUA, NbdProtocolConstants.CMD_FLUSH, 4, 0, 0);
       assertThat(client.error(4)).isZero();
-      client.sendRequest(FUA, Nbd.CMD_CACHE, 5, 0, 4096);
+      client.sendRequest(FUA, NbdProtocolConstants.CMD_CACHE, 5, 0, 4096);
       assertThat(client.error(5)).isZero();
-      client.sendRequest(FUA, Nbd.CMD_READ, 6, 0, 512);
+      client.sendRequest(FUA, NbdProtocolConstants.CMD_READ, 6, 0, 512);
       Chunk read = structured ? client.chunk() : null;
       if (structured) {
         assertThat(read.error()).isZero();
@@ -116,7 +116,7 @@ class TransmissionTest {
       assertThat(client.error(1)).isZero();
       assertThat(lastOperation().options()).isEmpty();
       assertThat(disk.unflushedSectors()).isEqualTo(1);
-      client.sendRequest(0, Nbd.CMD_FLUSH, 2, 0, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 2, 0, 0);
       assertThat(client.error(2)).isZero();
       assertThat(disk.unflushedSectors()).isZero();
     }
@@ -128,7 +128,11 @@ class TransmissionTest {
       client.sendWrite(0, 1, 0, pattern(1 << 20, 1));
       assertThat(client.error(1)).isZero();
       client.sendRequest(
-          Nbd.CMD_FLAG_NO_HOLE | Nbd.CMD_FLAG_FAST_ZERO, Nbd.CMD_WRITE_ZEROES, 2, 4096, 8192);
+          NbdProtocolConstants.CMD_FLAG_NO_HOLE | NbdProtocolConstants.CMD_FLAG_FAST_ZERO,
+          NbdProtocolConstants.CMD_WRITE_ZEROES,
+          2,
+          4096,
+          8192);
       assertThat(client.error(2)).isZero();
       assertThat(lastOperation())
           .isEqualTo(
@@ -146,41 +150,51 @@ class TransmissionTest {
   void impossibleFastZeroingIsRefusedWithNotSupported() throws IOException {
     try (RawClient client = client(true)) {
       disk.features(Set.of());
-      client.sendRequest(Nbd.CMD_FLAG_FAST_ZERO, Nbd.CMD_WRITE_ZEROES, 1, 0, SIZE);
-      assertThat(client.error(1)).isEqualTo(Nbd.ENOTSUP);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_FAST_ZERO,
+          NbdProtocolConstants.CMD_WRITE_ZEROES,
+          1,
+          0,
+          SIZE);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.ENOTSUP);
     }
     try (RawClient client = client(true)) {
       // Fast zeroing was not advertised to this client.
-      client.sendRequest(Nbd.CMD_FLAG_FAST_ZERO, Nbd.CMD_WRITE_ZEROES, 1, 0, SIZE);
-      assertThat(client.error(1)).isEqualTo(Nbd.EINVAL);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_FAST_ZERO,
+          NbdProtocolConstants.CMD_WRITE_ZEROES,
+          1,
+          0,
+          SIZE);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EINVAL);
     }
   }
 
   @Test
   void trimDiscardsOnlyIfItWasAdvertised() throws IOException {
     try (RawClient client = client(false)) {
-      client.sendRequest(0, Nbd.CMD_TRIM, 1, 8192, 4096);
+      client.sendRequest(0, NbdProtocolConstants.CMD_TRIM, 1, 8192, 4096);
       assertThat(client.error(1)).isZero();
       assertThat(lastOperation())
           .isEqualTo(new SimOperation(SimOperation.Kind.DISCARD, 8192, 4096, WriteOption.NONE));
     }
     disk.features(Set.of(DeviceFeature.DISCARD));
     try (RawClient client = client(false)) {
-      client.sendRequest(0, Nbd.CMD_TRIM, 1, 8192, 4096);
-      assertThat(client.error(1)).isEqualTo(Nbd.EINVAL);
+      client.sendRequest(0, NbdProtocolConstants.CMD_TRIM, 1, 8192, 4096);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EINVAL);
     }
   }
 
   @Test
   void cacheReadsTheRangeAndReportsErrors() throws IOException {
     try (RawClient client = client(true)) {
-      client.sendRequest(0, Nbd.CMD_CACHE, 1, 4096, (2 << 20) + 512);
+      client.sendRequest(0, NbdProtocolConstants.CMD_CACHE, 1, 4096, (2 << 20) + 512);
       assertThat(client.error(1)).isZero();
       assertThat(disk.log().stream().mapToLong(l -> l.operation().length()).sum())
           .isEqualTo((2 << 20) + 512);
       disk.inject(SimFault.reads(SectorRange.ofLength(8, 1), IoFailure.MEDIUM));
-      client.sendRequest(0, Nbd.CMD_CACHE, 2, 4096, 512);
-      assertThat(client.error(2)).isEqualTo(Nbd.EIO);
+      client.sendRequest(0, NbdProtocolConstants.CMD_CACHE, 2, 4096, 512);
+      assertThat(client.error(2)).isEqualTo(NbdProtocolConstants.EIO);
     }
   }
 
@@ -189,17 +203,22 @@ class TransmissionTest {
     try (RawClient client = client(true)) {
       client.sendWrite(0, 1, 1 << 20, pattern(65536, 1));
       assertThat(client.error(1)).isZero();
-      client.sendRequest(0, Nbd.CMD_BLOCK_STATUS, 2, 0, 4 << 20);
+      client.sendRequest(0, NbdProtocolConstants.CMD_BLOCK_STATUS, 2, 0, 4 << 20);
       Chunk chunk = client.chunk();
-      assertThat(chunk.type()).isEqualTo(Nbd.REPLY_TYPE_BLOCK_STATUS);
+      assertThat(chunk.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_BLOCK_STATUS);
       assertThat(chunk.isLast()).isTrue();
-      int hole = Nbd.STATE_HOLE | Nbd.STATE_ZERO;
+      int hole = NbdProtocolConstants.STATE_HOLE | NbdProtocolConstants.STATE_ZERO;
       assertThat(ints(chunk))
           .containsExactly(
-              Negotiation.CONTEXT_ID, 1 << 20, hole, 65536, 0, (3 << 20) - 65536, hole);
-      client.sendRequest(Nbd.CMD_FLAG_REQ_ONE, Nbd.CMD_BLOCK_STATUS, 3, 512, 4 << 20);
+              NbdServerHandshake.CONTEXT_ID, 1 << 20, hole, 65536, 0, (3 << 20) - 65536, hole);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_REQ_ONE,
+          NbdProtocolConstants.CMD_BLOCK_STATUS,
+          3,
+          512,
+          4 << 20);
       assertThat(ints(client.chunk()))
-          .containsExactly(Negotiation.CONTEXT_ID, (1 << 20) - 512, hole);
+          .containsExactly(NbdServerHandshake.CONTEXT_ID, (1 << 20) - 512, hole);
     }
   }
 
@@ -223,18 +242,19 @@ class TransmissionTest {
       assertThat(client.structuredRead(512, 100_864))
           .isEqualTo(Arrays.copyOfRange(data, 512, 101_376));
 
-      client.sendRequest(0, Nbd.CMD_READ, 9, 0, 1 << 20);
+      client.sendRequest(0, NbdProtocolConstants.CMD_READ, 9, 0, 1 << 20);
       int holes = 0;
       Chunk chunk;
       do {
         chunk = client.chunk();
-        holes += chunk.type() == Nbd.REPLY_TYPE_OFFSET_HOLE ? 1 : 0;
+        holes += chunk.type() == NbdProtocolConstants.REPLY_TYPE_OFFSET_HOLE ? 1 : 0;
       } while (!chunk.isLast());
       assertThat(holes).isEqualTo(2);
 
-      client.sendRequest(Nbd.CMD_FLAG_DF, Nbd.CMD_READ, 10, 0, 1 << 20);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_DF, NbdProtocolConstants.CMD_READ, 10, 0, 1 << 20);
       Chunk whole = client.chunk();
-      assertThat(whole.type()).isEqualTo(Nbd.REPLY_TYPE_OFFSET_DATA);
+      assertThat(whole.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_OFFSET_DATA);
       assertThat(whole.isLast()).isTrue();
       ByteBuffer content = whole.buffer();
       assertThat(content.getLong()).isZero();
@@ -245,8 +265,9 @@ class TransmissionTest {
   @Test
   void dontFragmentNeedsStructuredReplies() throws IOException {
     try (RawClient client = client(false)) {
-      client.sendRequest(Nbd.CMD_FLAG_DF, Nbd.CMD_READ, 1, 0, 512);
-      assertThat(client.simpleReply(1)).isEqualTo(Nbd.EINVAL);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_DF, NbdProtocolConstants.CMD_READ, 1, 0, 512);
+      assertThat(client.simpleReply(1)).isEqualTo(NbdProtocolConstants.EINVAL);
     }
   }
 
@@ -254,13 +275,18 @@ class TransmissionTest {
   @ValueSource(booleans = {false, true})
   void emptyRequestsSucceedAndChangeNothing(boolean structured) throws IOException {
     try (RawClient client = client(structured)) {
-      client.sendRequest(0, Nbd.CMD_WRITE, 1, 4096, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 4096, 0);
       assertThat(client.error(1)).isZero();
-      for (int type : new int[] {Nbd.CMD_TRIM, Nbd.CMD_WRITE_ZEROES, Nbd.CMD_CACHE}) {
+      for (int type :
+          new int[] {
+            NbdProtocolConstants.CMD_TRIM,
+            NbdProtocolConstants.CMD_WRITE_ZEROES,
+            NbdProtocolConstants.CMD_CACHE
+          }) {
         client.sendRequest(0, type, 2, SIZE, 0);
         assertThat(client.error(2)).isZero();
       }
-      client.sendRequest(0, Nbd.CMD_READ, 3, 4096, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_READ, 3, 4096, 0);
       assertThat(client.error(3)).isZero();
       assertThat(disk.log()).isEmpty();
     }
@@ -317,13 +343,13 @@ class TransmissionTest {
     for (boolean structured : new boolean[] {false, true}) {
       try (RawClient client = client(structured)) {
         client.sendRequest(flags, type, 42, offset, length);
-        if (type == Nbd.CMD_WRITE) {
+        if (type == NbdProtocolConstants.CMD_WRITE) {
           client.send(new byte[(int) length]);
         }
         if (structured) {
           Chunk chunk = client.chunk();
           assertThat(chunk.cookie()).isEqualTo(42);
-          assertThat(chunk.type()).isEqualTo(Nbd.REPLY_TYPE_ERROR);
+          assertThat(chunk.type()).isEqualTo(NbdProtocolConstants.REPLY_TYPE_ERROR);
           assertThat(chunk.isLast()).isTrue();
           assertThat(chunk.error()).isEqualTo(error);
           assertThat(chunk.errorText()).isNotBlank();
@@ -341,15 +367,16 @@ class TransmissionTest {
   @Test
   void anUnfragmentedReadThatIsTooLongOverflows() throws IOException {
     try (RawClient client = client(true)) {
-      client.sendRequest(Nbd.CMD_FLAG_DF, Nbd.CMD_READ, 1, 0, (32 << 20) + 512);
-      assertThat(client.error(1)).isEqualTo(Nbd.EOVERFLOW);
+      client.sendRequest(
+          NbdProtocolConstants.CMD_FLAG_DF, NbdProtocolConstants.CMD_READ, 1, 0, (32 << 20) + 512);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EOVERFLOW);
     }
   }
 
   @Test
   void anAbsurdWriteEndsTheConnection() throws IOException {
     try (RawClient client = client(true)) {
-      client.sendRequest(0, Nbd.CMD_WRITE, 1, 0, 0xf0000000L);
+      client.sendRequest(0, NbdProtocolConstants.CMD_WRITE, 1, 0, 0xf0000000L);
       client.assertClosed();
     }
   }
@@ -367,13 +394,13 @@ class TransmissionTest {
     disk.features(EnumSet.of(DeviceFeature.READ_ONLY));
     try (RawClient client = client(true)) {
       client.sendWrite(0, 1, 0, new byte[4096]);
-      assertThat(client.error(1)).isEqualTo(Nbd.EPERM);
-      client.sendRequest(0, Nbd.CMD_TRIM, 2, 0, 4096);
-      assertThat(client.error(2)).isEqualTo(Nbd.EPERM);
-      client.sendRequest(0, Nbd.CMD_WRITE_ZEROES, 3, 0, 4096);
-      assertThat(client.error(3)).isEqualTo(Nbd.EPERM);
+      assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EPERM);
+      client.sendRequest(0, NbdProtocolConstants.CMD_TRIM, 2, 0, 4096);
+      assertThat(client.error(2)).isEqualTo(NbdProtocolConstants.EPERM);
+      client.sendRequest(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 3, 0, 4096);
+      assertThat(client.error(3)).isEqualTo(NbdProtocolConstants.EPERM);
       assertThat(client.structuredRead(0, 4096)).containsOnly(0);
-      client.sendRequest(0, Nbd.CMD_FLUSH, 4, 0, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 4, 0, 0);
       assertThat(client.error(4)).isZero();
     }
   }
@@ -398,22 +425,22 @@ class TransmissionTest {
       try (RawClient client = client(structured)) {
         client.sendWrite(0, 1, 0, new byte[4096]);
         assertThat(client.error(1)).isEqualTo(error);
-        client.sendRequest(0, Nbd.CMD_READ, 2, 0, 4096);
+        client.sendRequest(0, NbdProtocolConstants.CMD_READ, 2, 0, 4096);
         Chunk chunk = client.chunk();
         assertThat(chunk.error()).isEqualTo(error);
         if (structured) {
           assertThat(chunk.errorText()).contains("disk", "injected error");
         }
-        client.sendRequest(0, Nbd.CMD_FLUSH, 3, 0, 0);
+        client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 3, 0, 0);
         assertThat(client.error(3)).isEqualTo(error);
-        client.sendRequest(0, Nbd.CMD_WRITE_ZEROES, 4, 0, 4096);
+        client.sendRequest(0, NbdProtocolConstants.CMD_WRITE_ZEROES, 4, 0, 4096);
         assertThat(client.error(4)).isEqualTo(error);
       }
     }
   }
 
   private static int flush(RawClient client) throws IOException {
-    client.sendRequest(0, Nbd.CMD_FLUSH, 7, 0, 0);
+    client.sendRequest(0, NbdProtocolConstants.CMD_FLUSH, 7, 0, 0);
     return client.error(7);
   }
 
@@ -430,10 +457,10 @@ class TransmissionTest {
         assertThat(client.error(1)).isZero();
       }
       disk.inject(SimFault.flushes(IoFailure.OTHER));
-      assertThat(flush(one)).isEqualTo(Nbd.EIO);
+      assertThat(flush(one)).isEqualTo(NbdProtocolConstants.EIO);
       disk.heal();
 
-      assertThat(flush(two)).isEqualTo(Nbd.EIO);
+      assertThat(flush(two)).isEqualTo(NbdProtocolConstants.EIO);
       try (RawClient later = client(true)) {
         assertThat(flush(later)).as("has written nothing").isZero();
       }
@@ -453,9 +480,9 @@ class TransmissionTest {
           }
         });
         client.sendWrite(0, 1, 0, new byte[4096]);
-        assertThat(client.error(1)).isEqualTo(Nbd.EIO);
-        client.sendRequest(0, Nbd.CMD_READ, 2, 0, 4096);
-        assertThat(client.chunk().error()).isEqualTo(Nbd.EIO);
+        assertThat(client.error(1)).isEqualTo(NbdProtocolConstants.EIO);
+        client.sendRequest(0, NbdProtocolConstants.CMD_READ, 2, 0, 4096);
+        assertThat(client.chunk().error()).isEqualTo(NbdProtocolConstants.EIO);
       }
       disk.hook(_ -> {});
       assertThat(client.structuredRead(0, 4096)).containsOnly(0);
@@ -512,7 +539,7 @@ class TransmissionTest {
       for (int i = 0; i < 10; i++) {
         client.sendWrite(0, i, 4096L * i, pattern(4096, i));
       }
-      client.sendRequest(0, Nbd.CMD_DISC, 99, 0, 0);
+      client.sendRequest(0, NbdProtocolConstants.CMD_DISC, 99, 0, 0);
       gate.countDown();
       var seen = new TreeSet<Long>();
       for (int i = 0; i < 10; i++) {

@@ -18,7 +18,7 @@ class ZeroRangeScannerTest {
   void nothingButZeroesIsOneHoleWhateverTheLength() {
     for (int length : new int[] {1, 7, 512, 4096, 5000, 1 << 20}) {
       assertThat(ZeroRangeScanner.of(ByteBuffer.allocateDirect(length)))
-          .containsExactly(new Reply.Run(0, length, true));
+          .containsExactly(new NbdRequestResult.Run(0, length, true));
     }
   }
 
@@ -28,14 +28,15 @@ class ZeroRangeScannerTest {
     data.put(0, (byte) 1).put(12 << 10, (byte) 1);
     assertThat(ZeroRangeScanner.of(data))
         .containsExactly(
-            new Reply.Run(0, 16 << 10, false), new Reply.Run(16 << 10, 48 << 10, true));
+            new NbdRequestResult.Run(0, 16 << 10, false),
+            new NbdRequestResult.Run(16 << 10, 48 << 10, true));
   }
 
   @Test
   void aByteAtTheEndOfAPageMakesItData() {
     ByteBuffer data = ByteBuffer.allocateDirect(4096);
     data.put(4095, (byte) 1);
-    assertThat(ZeroRangeScanner.of(data)).containsExactly(new Reply.Run(0, 4096, false));
+    assertThat(ZeroRangeScanner.of(data)).containsExactly(new NbdRequestResult.Run(0, 4096, false));
   }
 
   static LongStream seeds() {
@@ -50,10 +51,10 @@ class ZeroRangeScannerTest {
     for (int i = random.nextInt(200); i > 0; i--) {
       data.put(random.nextInt(data.capacity()), (byte) 1);
     }
-    List<Reply.Run> runs = ZeroRangeScanner.of(data);
+    List<NbdRequestResult.Run> runs = ZeroRangeScanner.of(data);
     assertThat(runs.size()).isLessThanOrEqualTo(ZeroRangeScanner.MAX_RUNS);
     int at = 0;
-    for (Reply.Run run : runs) {
+    for (NbdRequestResult.Run run : runs) {
       assertThat(run.start()).isEqualTo(at);
       assertThat(run.length()).isPositive();
       at += run.length();

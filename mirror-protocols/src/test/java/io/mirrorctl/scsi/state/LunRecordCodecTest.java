@@ -52,7 +52,7 @@ class LunRecordCodecTest {
 
     LunRecord record = LunRecordCodec.decode(plain);
 
-    assertThat(record).isEqualTo(FULL.with(HeadRoles.NONE));
+    assertThat(record).isEqualTo(FULL.with(LunMasterAssignment.NONE));
     assertThat(LunRecordCodec.encode(record)).isEqualTo(plain);
   }
 

@@ -22,12 +22,12 @@ public final class LunRecords {
       new LunRecord(
           1,
           0x3123456789abcdefL,
-          ModeSettings.DEFAULT,
-          ModeSettings.DEFAULT,
+          ModePageSettings.DEFAULT,
+          ModePageSettings.DEFAULT,
           Optional.empty(),
           Reservations.NONE,
           SessionReservations.NONE,
-          HeadRoles.NONE,
+          LunMasterAssignment.NONE,
           new Change(Cause.START, Optional.empty()));
 
   /** A record in which every field is set. */
@@ -35,8 +35,8 @@ public final class LunRecords {
       new LunRecord(
           7,
           0x3123456789abcdefL,
-          new ModeSettings(true, false),
-          new ModeSettings(false, true),
+          new ModePageSettings(true, false),
+          new ModePageSettings(false, true),
           Optional.of(new SanitizeState(1, true, false, 3, "00ff", 2048, 4096, false)),
           new Reservations(
               -2,
@@ -45,7 +45,8 @@ public final class LunRecords {
                   new Held(ReservationType.EXCLUSIVE_ACCESS, Optional.of(BOB.registrant())))),
           new SessionReservations(
               Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
-          new HeadRoles(Optional.of(2), Optional.of(new HeadRoles.Master(1, 0x77))),
+          new LunMasterAssignment(
+              Optional.of(2), Optional.of(new LunMasterAssignment.Master(1, 0x77))),
           new Change(Cause.PREEMPT, Optional.of(BOB)));
 
   private LunRecords() {}

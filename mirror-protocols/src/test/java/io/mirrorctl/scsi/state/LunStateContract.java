@@ -20,35 +20,35 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 
-/** Tests the contract of {@link LunState}, with one head or two. */
+/** Tests the contract of {@link LunRecordAccessor}, with one head or two. */
 public abstract class LunStateContract {
   private static final Reservations REGISTERED =
       new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());
 
   /** Returns the state at the head that changes the records. */
-  protected abstract LunState here() throws Exception;
+  protected abstract LunRecordAccessor here() throws Exception;
 
   /** Returns the state at the head that executes commands, which may be the same head. */
-  protected abstract LunState there() throws Exception;
+  protected abstract LunRecordAccessor there() throws Exception;
 
   /** Starts a task on a thread of the head that owns the given state. */
-  protected abstract <T> CompletableFuture<T> begin(LunState at, Callable<T> work);
+  protected abstract <T> CompletableFuture<T> begin(LunRecordAccessor at, Callable<T> work);
 
   /** Returns whether the condition becomes true before any timeout expires. */
   protected abstract boolean until(BooleanSupplier condition);
 
-  private <T> T done(LunState at, Callable<T> work) throws Exception {
+  private <T> T done(LunRecordAccessor at, Callable<T> work) throws Exception {
     CompletableFuture<T> result = begin(at, work);
     assertThat(until(result::isDone)).as("answered").isTrue();
     return result.get();
   }
 
-  private CompletableFuture<LunRecord> register(LunState here) {
+  private CompletableFuture<LunRecord> register(LunRecordAccessor here) {
     return begin(
         here, () -> here.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)));
   }
 
-  private static boolean isClosed(LunState state) {
+  private static boolean isClosed(LunRecordAccessor state) {
     if (state.tryEnter() == null) {
       return true;
     }
@@ -58,8 +58,8 @@ public abstract class LunStateContract {
 
   @Test
   void aChangeWaitsForAdmittedCommandsAndBlocksNewOnes() throws Exception {
-    LunState here = here();
-    LunState there = there();
+    LunRecordAccessor here = here();
+    LunRecordAccessor there = there();
     LunRecord old = done(there, there::enter);
     CompletableFuture<LunRecord> change = register(here);
     assertThat(until(() -> isClosed(there))).isTrue();
@@ -77,8 +77,8 @@ public abstract class LunStateContract {
 
   @Test
   void listenersSeeEachVersionBeforeACommandIsCheckedAgainstIt() throws Exception {
-    LunState here = here();
-    LunState there = there();
+    LunRecordAccessor here = here();
+    LunRecordAccessor there = there();
     long first = there.record().version();
     List<String> heard = new CopyOnWriteArrayList<>();
     there.listen((old, now) ->
@@ -87,7 +87,7 @@ public abstract class LunStateContract {
                 .formatted(old.version() - first, now.version() - first, isClosed(there))));
     for (int change = 0; change < 3; change++) {
       boolean descriptors = change % 2 == 0;
-      var modes = new ModeSettings(descriptors, false);
+      var modes = new ModePageSettings(descriptors, false);
       LunRecord changed =
           done(
               here, () -> here.change(by(Cause.MODES, ALICE), record -> record.with(modes, modes)));
@@ -100,8 +100,8 @@ public abstract class LunStateContract {
 
   @Test
   void aNoOpTransitionDoesNotWaitUnlessItIsAReset() throws Exception {
-    LunState here = here();
-    LunState there = there();
+    LunRecordAccessor here = here();
+    LunRecordAccessor there = there();
     LunRecord now = done(there, there::enter);
     assertThat(done(here, () -> here.change(by(Cause.RESERVE, ALICE), record -> record)))
         .isEqualTo(now);
@@ -114,8 +114,8 @@ public abstract class LunStateContract {
   /** The initiator closes its connection while its command is waiting. */
   @Test
   void aChangeIsReevaluatedOnceCommandsHaveDrained() throws Exception {
-    LunState here = here();
-    LunState there = there();
+    LunRecordAccessor here = here();
+    LunRecordAccessor there = there();
     LunRecord old = done(there, there::enter);
     var connected = new AtomicBoolean(true);
     CompletableFuture<LunRecord> change =
@@ -141,8 +141,8 @@ public abstract class LunStateContract {
 
   @Test
   void theEndOfASessionReleasesOnlyWhatItHeld() throws Exception {
-    LunState here = here();
-    LunState there = there();
+    LunRecordAccessor here = here();
+    LunRecordAccessor there = there();
     var holds =
         new SessionReservations(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
     LunRecord held =

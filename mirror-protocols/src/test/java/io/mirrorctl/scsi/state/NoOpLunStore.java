@@ -3,7 +3,7 @@ package io.mirrorctl.scsi.state;
 import java.util.Optional;
 
 /** A store that persists nothing, so that every unit opened on it is new. */
-public final class NoOpLunStore implements LunStore {
+public final class NoOpLunStore implements LunRecordStore {
   @Override
   public Optional<LunRecord> load() {
     return Optional.empty();

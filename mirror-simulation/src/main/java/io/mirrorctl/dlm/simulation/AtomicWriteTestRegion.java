@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.RedoArea;
-import io.mirrorctl.core.format.RedoCodec;
+import io.mirrorctl.core.format.RedoRecordCodec;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockReadResult;
@@ -43,7 +43,7 @@ record AtomicWriteTestRegion(SectorLinearizabilityChecker history) {
             SimulatedCluster.SLOTS,
             MAX_BYTES);
     ByteBuffer label = AlignedBuffers.shared().acquire(RedoArea.BLOCK_BYTES);
-    RedoCodec.encodeInto(label, area, superblock.setUuid());
+    RedoRecordCodec.encodeInto(label, area, superblock.setUuid());
     disk.corrupt(SimulatedCluster.DATA + area.label(), bytes(label));
     AlignedBuffers.shared().release(label);
     disk.corrupt(

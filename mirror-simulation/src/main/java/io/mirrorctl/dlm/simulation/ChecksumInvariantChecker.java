@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
@@ -129,7 +129,7 @@ final class ChecksumInvariantChecker {
 
   /** Starts a check that repairs corrupt copies. Runs on a thread of the node. */
   void startRepairingCheck(ClusterArray array) throws IOException {
-    Background.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
+    BackgroundTasks.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
   }
 
   private void reported(ScrubReport report) {

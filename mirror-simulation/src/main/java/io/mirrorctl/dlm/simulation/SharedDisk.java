@@ -59,7 +59,7 @@ final class SharedDisk {
   private final Simulation simulation;
   private final Runnable onFailure;
   private final Set<SimulatedDiskPath> paths = new LinkedHashSet<>();
-  private final List<SimulatedDiskSessions> sessions = new ArrayList<>();
+  private final List<SimulatedDiskServerSessions> sessions = new ArrayList<>();
   private final List<Runnable> hanging = new ArrayList<>();
   private final Set<PendingRequest> awaited = new LinkedHashSet<>();
   private final long timeoutNanos;
@@ -110,7 +110,7 @@ final class SharedDisk {
    * Returns the sessions of every path that was ever opened, if the disk's server supports
    * sessions.
    */
-  List<SimulatedDiskSessions> sessions() {
+  List<SimulatedDiskServerSessions> sessions() {
     return sessions;
   }
 

@@ -8,8 +8,8 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
@@ -32,7 +32,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private final SharedDisk disk;
   private final NodeIncarnation life;
   private final boolean isShortcut;
-  private final Optional<SimulatedDiskSessions> sessions;
+  private final Optional<SimulatedDiskServerSessions> sessions;
   private @Nullable Admission admission;
   private Optional<ShutdownListener> shutdownListener = Optional.empty();
   private boolean closed;
@@ -82,7 +82,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isConnectedTo(SharedDisk disk);
 
     /** Returns the sessions for a new path, if the disk's server can terminate sessions. */
-    Optional<SimulatedDiskSessions> sessionsWith(SharedDisk disk);
+    Optional<SimulatedDiskServerSessions> sessionsWith(SharedDisk disk);
 
     /** Returns whether the disk is unreachable from this node. */
     boolean isCutFrom(SharedDisk disk);
@@ -183,8 +183,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   @Override
-  public Optional<LostSessionRecovery> sessions() {
-    return sessions.map(LostSessionRecovery.class::cast);
+  public Optional<DiskServerSessionRecovery> sessions() {
+    return sessions.map(DiskServerSessionRecovery.class::cast);
   }
 
   /** Does nothing, because completed writes are lost only in a power cut, which kills all nodes. */
@@ -238,7 +238,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
       SharedDisk.Effect effect,
       SharedDisk.ResultCallback answer) {
     life.submits(what, disk, offset, length);
-    if (life.isCutFrom(disk) || sessions.filter(SimulatedDiskSessions::isAbandoned).isPresent()) {
+    if (life.isCutFrom(disk)
+        || sessions.filter(SimulatedDiskServerSessions::isAbandoned).isPresent()) {
       disk.recordFailedRequest();
       answer.with(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
       return;
@@ -255,7 +256,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
           returned.run();
           life.process().inProcess(() -> answer.with(failure));
         };
-    Optional<SimulatedDiskSessions.Request> inSession =
+    Optional<SimulatedDiskServerSessions.Request> inSession =
         sessions.map(own -> own.new Request(changes, end));
     disk.submit(
         since,
@@ -264,7 +265,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
         () ->
             life.isOut()
                 || life.getsLost()
-                || inSession.filter(SimulatedDiskSessions.Request::isDropped).isPresent(),
+                || inSession.filter(SimulatedDiskServerSessions.Request::isDropped).isPresent(),
         request -> {
           if (isShortcut) {
             request.run();

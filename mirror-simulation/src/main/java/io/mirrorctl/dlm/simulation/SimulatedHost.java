@@ -17,7 +17,7 @@ import io.mirrorctl.dlm.cluster.PostLeaseWriteRegistry;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
-import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -64,7 +64,7 @@ final class SimulatedHost {
   private SimulatedNode process;
   private Env env;
   private PostLeaseWriteRegistry late = new PostLeaseWriteRegistry();
-  private PastIncarnations past = new PastIncarnations();
+  private PastIncarnationIoTracker past = new PastIncarnationIoTracker();
   private int processes;
 
   /** The incarnation that may be using the array. */
@@ -110,7 +110,7 @@ final class SimulatedHost {
     process.drift((int) world.simulation().between(-MAX_DRIFT, MAX_DRIFT));
     env = process.threadedEnv();
     late = new PostLeaseWriteRegistry();
-    past = new PastIncarnations();
+    past = new PastIncarnationIoTracker();
     env.io().execute(this::live);
   }
 
@@ -347,7 +347,8 @@ final class SimulatedHost {
     private long since;
     private int inFlight;
     private final Set<Data> data = new LinkedHashSet<>();
-    private final RequestBatcher line = new RequestBatcher(env, world.simulation(), this::isLeased);
+    private final SimulatedRequestBatcher line =
+        new SimulatedRequestBatcher(env, world.simulation(), this::isLeased);
     private boolean crashed;
     private boolean leaves;
 
@@ -642,9 +643,9 @@ final class SimulatedHost {
     }
 
     @Override
-    public Optional<SimulatedDiskSessions> sessionsWith(SharedDisk disk) {
+    public Optional<SimulatedDiskServerSessions> sessionsWith(SharedDisk disk) {
       return world.profile().faults().contains(SimulatedFaultType.CUT_WAY)
-          ? Optional.of(new SimulatedDiskSessions(disk, ways, env, world.simulation()))
+          ? Optional.of(new SimulatedDiskServerSessions(disk, ways, env, world.simulation()))
           : Optional.empty();
     }
 

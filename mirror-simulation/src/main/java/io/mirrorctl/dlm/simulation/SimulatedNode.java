@@ -28,7 +28,7 @@ public final class SimulatedNode {
 
   private final Simulation simulation;
   private final String name;
-  private final SimulatedLoop loop;
+  private final SimulatedEventLoop loop;
   private final Env env;
   private final List<Runnable> onResume = new ArrayList<>();
   private final List<Runnable> onStateChange = new ArrayList<>();
@@ -45,7 +45,7 @@ public final class SimulatedNode {
     this.name = name;
     this.clockAt = simulation.nanos();
     this.clockReads = simulation.random().nextLong() >> 4;
-    this.loop = new SimulatedLoop(this, simulation);
+    this.loop = new SimulatedEventLoop(this, simulation);
     long firstTick = clockReads;
     Ticker ticker =
         new Ticker() {
@@ -90,7 +90,7 @@ public final class SimulatedNode {
         threads,
         timer,
         (_, broken) ->
-            new SimulatedBlockingLoop(
+            new SimulatedBlockingEventLoop(
                 threads,
                 timer,
                 (thread, e) -> {

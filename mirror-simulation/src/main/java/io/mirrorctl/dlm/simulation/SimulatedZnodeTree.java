@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
-import io.mirrorctl.dlm.store.EntryVersions;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
 import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -88,7 +88,8 @@ final class SimulatedZnodeTree {
             StoreEntry old = now(path).orElseThrow();
             put(
                 path,
-                Optional.of(new StoreEntry(data, EntryVersions.next(version), old.session())));
+                Optional.of(
+                    new StoreEntry(data, EntryVersionArithmetic.next(version), old.session())));
             changes.add(new StoreChangeEvent(path, StoreChangeEvent.Kind.CHANGED));
           }
           yield mismatch;

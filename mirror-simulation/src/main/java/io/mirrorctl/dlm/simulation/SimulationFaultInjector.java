@@ -7,8 +7,8 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Background;
-import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -37,7 +37,7 @@ final class SimulationFaultInjector {
   private final SimulatedCluster world;
   private final Simulation simulation;
   private final SplittableRandom random;
-  private final BlackoutScenario blackouts;
+  private final AllHostsCrashScenario blackouts;
   private int count;
   private boolean deadStay;
 
@@ -45,7 +45,7 @@ final class SimulationFaultInjector {
     this.world = world;
     this.simulation = world.simulation();
     this.random = simulation.random().split();
-    this.blackouts = new BlackoutScenario(world, host -> operate(host, "fail", this::failAny));
+    this.blackouts = new AllHostsCrashScenario(world, host -> operate(host, "fail", this::failAny));
   }
 
   int count() {
@@ -495,7 +495,7 @@ final class SimulationFaultInjector {
                 command.run(array.get());
                 return null;
               });
-      Background.onCompletion(
+      BackgroundTasks.onCompletion(
           done,
           (_, failure) -> {
             world
@@ -605,7 +605,7 @@ final class SimulationFaultInjector {
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
-      if (disk.cause() == FailureCause.FLAPPING) {
+      if (disk.cause() == DiskFailureCause.FLAPPING) {
         array.array().members().reAdd(disk.disk());
       }
     }

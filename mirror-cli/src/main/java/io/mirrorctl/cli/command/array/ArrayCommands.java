@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.iscsi.TargetReports;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -157,7 +157,7 @@ public final class ArrayCommands {
             name);
       }
       console.print(
-          Report.builder()
+          CommandOutputReport.builder()
               .data("name", name)
               .data("stopped", true)
               .line(name + ": stopped")

@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -22,9 +22,9 @@ final class ArrayReport {
    *
    * @param more additional information about the array
    */
-  static Report detail(ArrayDetail array, Report more) {
-    Report.Builder report =
-        Report.builder()
+  static CommandOutputReport detail(ArrayDetail array, CommandOutputReport more) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .field("name", "Array", array.name())
             .field("setName", "Name in superblocks", array.setName())
             .field("uuid", "UUID", array.uuid())
@@ -56,7 +56,7 @@ final class ArrayReport {
         .build();
   }
 
-  private static void addChecksums(Report.Builder report, ArrayDetail array) {
+  private static void addChecksums(CommandOutputReport.Builder report, ArrayDetail array) {
     if (array.checksums().isEmpty()) {
       report.data("checksums", null);
       return;
@@ -66,7 +66,7 @@ final class ArrayReport {
         .text("Checksums", checksums(array))
         .group(
             "checksums",
-            Report.builder()
+            CommandOutputReport.builder()
                 .data("coveredBytes", on.coveredBytes())
                 .data("verifyReads", on.verifyReads())
                 .data("unresolvedBlocks", on.unresolvedBlocks())
@@ -112,8 +112,8 @@ final class ArrayReport {
         .collect(Collectors.joining(", "));
   }
 
-  static Report slot(ArrayDetail.Slot slot) {
-    return Report.builder()
+  static CommandOutputReport slot(ArrayDetail.Slot slot) {
+    return CommandOutputReport.builder()
         .data("slot", slot.slot())
         .data("node", slot.node())
         .data("state", slot.state())
@@ -121,8 +121,8 @@ final class ArrayReport {
         .build();
   }
 
-  private static Report bitmapData(ArrayDetail.Bitmap bitmap) {
-    return Report.builder()
+  private static CommandOutputReport bitmapData(ArrayDetail.Bitmap bitmap) {
+    return CommandOutputReport.builder()
         .data("kind", bitmap.kind())
         .data("chunkBytes", bitmap.chunkBytes())
         .build();
@@ -151,8 +151,8 @@ final class ArrayReport {
                     .collect(Collectors.joining(", ")));
   }
 
-  private static Report member(ArrayDetail.Member member) {
-    return Report.builder()
+  private static CommandOutputReport member(ArrayDetail.Member member) {
+    return CommandOutputReport.builder()
         .field("index", "Role", member.index(), member.index() < 0 ? "-" : "" + member.index())
         .field("state", "State", member.state(), stateOf(member))
         .field("readErrors", "Read errors", member.readErrors())
@@ -190,17 +190,19 @@ final class ArrayReport {
   static ExitCode outcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
     if (deed != null && console.isHumanReadable()) {
-      console.print(Report.builder().line(deed.apply(array)).build());
+      console.print(CommandOutputReport.builder().line(deed.apply(array)).build());
     }
     console.print(
-        console.isHumanReadable() ? summary(array) : detail(array, Report.builder().build()));
+        console.isHumanReadable()
+            ? summary(array)
+            : detail(array, CommandOutputReport.builder().build()));
     return ExitCode.DONE;
   }
 
-  private static Report summary(ArrayDetail array) {
+  private static CommandOutputReport summary(ArrayDetail array) {
     long inSync = array.members().stream().filter(m -> m.state().equals("in-sync")).count();
-    Report.Builder report =
-        Report.builder()
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .line(
                 "%s: %s, %d of %d members in sync"
                     .formatted(array.name(), state(array), inSync, array.raidDisks()));
@@ -208,9 +210,9 @@ final class ArrayReport {
     return report.build();
   }
 
-  static Report syncData(SyncState sync) {
+  static CommandOutputReport syncData(SyncState sync) {
 
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("action", sync.work())
         .data("node", sync.node())
         .data("percent", sync.percent())

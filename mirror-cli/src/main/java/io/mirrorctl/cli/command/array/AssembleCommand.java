@@ -1,12 +1,12 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.DiskScanResult;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.ScanResult;
 import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
@@ -113,16 +113,16 @@ public final class AssembleCommand extends NodeSubcommand {
           "--scan takes no array and none of its options; set them in the node's"
               + " configuration file");
     }
-    ScanResult result = ask(console, new NodeRequest.Scan());
+    DiskScanResult result = ask(console, new NodeRequest.Scan());
     result.unreadable().forEach(reason -> console.note("left out: %s", reason));
     console.print(report(result));
     return result.complete() ? ExitCode.DONE : ExitCode.FAILED;
   }
 
   /** Builds the report for the result of a scan. */
-  private static Report report(ScanResult result) {
-    Report.Builder report =
-        Report.builder()
+  private static CommandOutputReport report(DiskScanResult result) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .data("disks", result.disks())
             .items("arrays", result.arrays().stream().map(AssembleCommand::scanned).toList())
             .data("unreadable", result.unreadable());
@@ -132,7 +132,7 @@ public final class AssembleCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report scanned(ScanResult.Entry array) {
+  private static CommandOutputReport scanned(DiskScanResult.Entry array) {
     String text =
         switch (array.outcome()) {
           case ASSEMBLED -> "assembled";
@@ -140,7 +140,7 @@ public final class AssembleCommand extends NodeSubcommand {
           case FAILED -> "left out: " + array.reason().orElse("");
           case FOREIGN -> "not for this node: " + array.reason().orElse("");
         };
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("name", array.name())
         .data("uuid", array.uuid())
         .data("outcome", array.outcome().name().toLowerCase(Locale.ROOT))

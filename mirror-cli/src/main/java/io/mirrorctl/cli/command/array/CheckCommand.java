@@ -3,14 +3,14 @@ package io.mirrorctl.cli.command.array;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.command.base.TestExitStatusOption;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.CheckResult;
+import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -94,8 +94,8 @@ public final class CheckCommand extends NodeSubcommand {
 
   private ExitCode list(Console console, String array) throws IOException, InterruptedException {
     DamageReport recorded = ask(console, new NodeRequest.Damage(array, acknowledge));
-    console.print(DamageReports.list(console, array, recorded));
-    return DamageReports.hasFaults(recorded) ? ExitCode.FAILED : ExitCode.DONE;
+    console.print(DataDamageReportFormatter.list(console, array, recorded));
+    return DataDamageReportFormatter.hasFaults(recorded) ? ExitCode.FAILED : ExitCode.DONE;
   }
 
   /**
@@ -104,7 +104,7 @@ public final class CheckCommand extends NodeSubcommand {
    */
   private ExitCode checkAll(Console console) throws IOException, InterruptedException {
     Set<ExitCode> outcomes = EnumSet.of(ExitCode.DONE);
-    List<Report> reports = new ArrayList<>();
+    List<CommandOutputReport> reports = new ArrayList<>();
     for (ArraySummary array : ask(console, new NodeRequest.Status(false))) {
       try {
         Optional<String> reason = reasonToSkip(console, array);
@@ -145,16 +145,16 @@ public final class CheckCommand extends NodeSubcommand {
         .map(slot -> "node %s checks it".formatted(slot.node()));
   }
 
-  private ExitCode check(Console console, String array, Consumer<Report> output)
+  private ExitCode check(Console console, String array, Consumer<CommandOutputReport> output)
       throws IOException, InterruptedException {
     try (var breakOff = new ScrubInterruptHandler(node(), array)) {
-      CheckResult result = request(console, array);
+      ConsistencyCheckResult result = request(console, array);
       output.accept(ScrubReports.of(console, array, result));
       return breakOff.ends(verdict(result));
     }
   }
 
-  private CheckResult request(Console console, String array)
+  private ConsistencyCheckResult request(Console console, String array)
       throws IOException, InterruptedException {
     try {
       return follow(console, new NodeRequest.Check(array, mend, restart));
@@ -162,7 +162,7 @@ public final class CheckCommand extends NodeSubcommand {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
-      return new CheckResult(
+      return new ConsistencyCheckResult(
           scrub(console, NodeRequest.Scrub.checking(array).withMend(mend)), 0, DamageReport.EMPTY);
     }
   }
@@ -192,8 +192,8 @@ public final class CheckCommand extends NodeSubcommand {
     }
   }
 
-  private ExitCode verdict(CheckResult result) {
-    if (result.found().leavesFaults() || DamageReports.hasFaults(result.recorded())) {
+  private ExitCode verdict(ConsistencyCheckResult result) {
+    if (result.found().leavesFaults() || DataDamageReportFormatter.hasFaults(result.recorded())) {
       return ExitCode.FAILED;
     }
     return result.found().complete() ? ExitCode.DONE : incomplete();

@@ -7,10 +7,10 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.host.HostSystem;
-import io.mirrorctl.cli.host.MdadmExclusion;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.BlockDevice;
@@ -238,7 +238,7 @@ public final class CreateCommand extends DiskSubcommand {
         throw usage("--write-mostly %s: name one of the members", writeMostly.get(i));
       }
     }
-    Report report;
+    CommandOutputReport report;
     UUID uuid;
     try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
@@ -268,19 +268,19 @@ public final class CreateCommand extends DiskSubcommand {
       if (!dryRun) {
         plan.overwrite();
       }
-      report = CreationReport.of(name, request, plan, !dryRun);
+      report = ArrayCreationReportBuilder.of(name, request, plan, !dryRun);
       uuid = plan.setUuid();
     }
     if (!dryRun
         && kind != BitmapKind.CLUSTERED
         && all.stream().anyMatch(CreateCommand::isBlockDevice)) {
-      MdadmExclusion.apply(HostSystem.local(), uuid, start)
+      MdadmAutoAssemblyExclusion.apply(HostFilesAndPrograms.local(), uuid, start)
           .ifPresent(note -> console.note("%s", note));
     }
     if (starter.isPresent() && !dryRun) {
       starter.get().start(all, !vacant().isEmpty(), console);
       report =
-          Report.builder()
+          CommandOutputReport.builder()
               .addAll(report)
               .data("started", true)
               .line(

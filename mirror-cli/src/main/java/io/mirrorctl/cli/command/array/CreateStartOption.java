@@ -7,14 +7,14 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Topology;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.util.List;
 
 /** Implements {@code create --start}: the local node starts the new array and remembers it. */
-record CreateStartOption(NodeClient node, String name, Topology topology) {
+record CreateStartOption(NodeClient node, String name, KnownServerAddresses topology) {
   /**
    * The smallest default number of bitmap slots. The value leaves room for hosts that are added
    * later, because adding slots requires stopping the array.

@@ -2,11 +2,11 @@ package io.mirrorctl.cli.command.array;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
-import io.mirrorctl.node.daemon.CheckResult;
+import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.util.ArrayList;
@@ -17,18 +17,18 @@ import java.util.stream.Stream;
 final class ScrubReports {
   private ScrubReports() {}
 
-  static Report of(Console console, String array, ScrubResult result) {
+  static CommandOutputReport of(Console console, String array, ScrubResult result) {
     return console.isHumanReadable() ? text(array, result) : data(array, result, List.of());
   }
 
-  static Report of(Console console, String array, CheckResult result) {
-    List<DamageReport.Entry> recorded = DamageReports.notFoundBy(result);
-    Report.Builder report = Report.builder();
+  static CommandOutputReport of(Console console, String array, ConsistencyCheckResult result) {
+    List<DamageReport.Entry> recorded = DataDamageReportFormatter.notFoundBy(result);
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       return report
           .addAll(data(array, result.found(), recorded))
           .data("resumedAtBytes", result.resumedAtBytes())
-          .addAll(DamageReports.totals(result.recorded()))
+          .addAll(DataDamageReportFormatter.totals(result.recorded()))
           .build();
     }
     report.addAll(text(array, result.found()));
@@ -37,12 +37,13 @@ final class ScrubReports {
           "this run continued an interrupted check at %s; to check everything again: mirrorctl check %s --restart"
               .formatted(ByteSize.text(result.resumedAtBytes()), array));
     }
-    DamageReports.lines(array, result.recorded(), recorded).forEach(report::line);
+    DataDamageReportFormatter.lines(array, result.recorded(), recorded).forEach(report::line);
     return report.build();
   }
 
-  private static Report data(String array, ScrubResult result, List<DamageReport.Entry> recorded) {
-    return Report.builder()
+  private static CommandOutputReport data(
+      String array, ScrubResult result, List<DamageReport.Entry> recorded) {
+    return CommandOutputReport.builder()
         .data("array", array)
         .data("action", result.action())
         .data("complete", result.complete())
@@ -54,13 +55,13 @@ final class ScrubReports {
             "mismatches",
             Stream.concat(
                     result.mismatches().stream().map(ScrubReports::data),
-                    recorded.stream().map(DamageReports::data))
+                    recorded.stream().map(DataDamageReportFormatter::data))
                 .toList())
         .build();
   }
 
-  private static Report data(ScrubResult.Range range) {
-    return Report.builder()
+  private static CommandOutputReport data(ScrubResult.Range range) {
+    return CommandOutputReport.builder()
         .data("firstSector", range.firstSector())
         .data("lastSector", range.lastSector())
         .data("groups", range.groups())
@@ -68,9 +69,9 @@ final class ScrubReports {
         .build();
   }
 
-  private static Report text(String array, ScrubResult result) {
-    Report.Builder report =
-        Report.builder()
+  private static CommandOutputReport text(String array, ScrubResult result) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .line(
                 "%s of %s %s: %s compared, %s%s"
                     .formatted(

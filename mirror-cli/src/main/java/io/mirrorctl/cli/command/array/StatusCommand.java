@@ -5,9 +5,9 @@ import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestExitStatusOption;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.command.iscsi.TargetReports;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.OutputSeverity;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -69,8 +69,8 @@ public final class StatusCommand extends NodeSubcommand {
     }
     Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
     Optional<Health> health = askIfKnown(new NodeRequest.Problems());
-    Report.Builder report =
-        Report.builder()
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .addAll(
                 report(
                     console,
@@ -111,14 +111,14 @@ public final class StatusCommand extends NodeSubcommand {
    *
    * @param diskIo how the node performs disk I/O, or null if the node does not report it
    */
-  private static Report report(
+  private static CommandOutputReport report(
       Console console,
       List<ArraySummary> arrays,
       Map<String, List<String>> risks,
       Optional<Health> health,
       List<TargetStatus> targets,
       @Nullable DiskIoReport diskIo) {
-    Report.Builder report = Report.builder();
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
       return diskIo == null
@@ -174,8 +174,11 @@ public final class StatusCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report diskIo(DiskIoReport diskIo) {
-    return Report.builder().data("by", diskIo.by()).data("reason", diskIo.reason()).build();
+  private static CommandOutputReport diskIo(DiskIoReport diskIo) {
+    return CommandOutputReport.builder()
+        .data("by", diskIo.by())
+        .data("reason", diskIo.reason())
+        .build();
   }
 
   private static String lun(String text) {
@@ -193,10 +196,10 @@ public final class StatusCommand extends NodeSubcommand {
         : "  (%s in its superblocks)".formatted(called);
   }
 
-  private static Report summary(
+  private static CommandOutputReport summary(
       ArraySummary array, Map<String, List<String>> risks, List<TargetStatus> targets) {
-    Report.Builder report =
-        Report.builder()
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .data("name", array.name())
             .data("setName", array.setName())
             .data("state", array.state())

@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.cluster;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.dlm.member.Stage;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -53,13 +53,13 @@ public class NodesCommand extends NodeSubcommand {
    * @param quorum the quorum state, or empty if the node does not report it
    * @param away the absent nodes, or empty if the node does not report them
    */
-  private static Report report(
+  private static CommandOutputReport report(
       ClusterMembers members,
       Optional<FencingReport> fencing,
       Optional<QuorumReport> quorum,
       Optional<List<OfflineNode>> away) {
-    Report.Builder report =
-        Report.builder()
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .field("cluster", "Cluster", members.cluster())
             .field("self", "This node", members.self())
             .field("state", "State", members.state())
@@ -80,12 +80,12 @@ public class NodesCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report away(OfflineNode node) {
+  private static CommandOutputReport away(OfflineNode node) {
     Optional<String> since =
         Optional.of(node.sinceMillis())
             .filter(millis -> millis > 0)
             .map(millis -> Instant.ofEpochMilli(millis).truncatedTo(ChronoUnit.SECONDS).toString());
-    return Report.builder()
+    return CommandOutputReport.builder()
         .field("number", "Number", node.number())
         .field("name", "Name", node.name())
         .field("state", "Away", node.lost() ? "lost" : "left")
@@ -93,7 +93,7 @@ public class NodesCommand extends NodeSubcommand {
         .build();
   }
 
-  private static void add(Report.Builder report, QuorumReport quorum) {
+  private static void add(CommandOutputReport.Builder report, QuorumReport quorum) {
     if (!quorum.stage().equals(Stage.STABLE.name())) {
       report.text("Regroup", "%s, as %s".formatted(quorum.stage(), quorum.cause()));
     }
@@ -104,7 +104,7 @@ public class NodesCommand extends NodeSubcommand {
         .text("Quorum", quorum.text())
         .group(
             "quorum",
-            Report.builder()
+            CommandOutputReport.builder()
                 .data("owner", quorum.owner())
                 .data("arbitrationWinner", quorum.winner())
                 .data("arbiters", quorum.arbiters())
@@ -115,7 +115,7 @@ public class NodesCommand extends NodeSubcommand {
                 .formatted(clock.leaseMillis(), clock.renewalMillis(), clock.sessionMillis()))
         .group(
             "clock",
-            Report.builder()
+            CommandOutputReport.builder()
                 .data("tickMillis", clock.tickMillis())
                 .data("renewalMillis", clock.renewalMillis())
                 .data("leaseMillis", clock.leaseMillis())
@@ -123,8 +123,8 @@ public class NodesCommand extends NodeSubcommand {
                 .build());
   }
 
-  private static Report fencing(FencingReport fencing) {
-    return Report.builder()
+  private static CommandOutputReport fencing(FencingReport fencing) {
+    return CommandOutputReport.builder()
         .data("required", fencing.required())
         .data("nodes", fencing.nodes())
         .data("unknown", fencing.unknown())
@@ -136,8 +136,8 @@ public class NodesCommand extends NodeSubcommand {
         .formatted(use.commits(), use.renewals(), use.reads(), use.changes());
   }
 
-  private static Report useData(ClusterMembers.ZooKeeperUse use) {
-    return Report.builder()
+  private static CommandOutputReport useData(ClusterMembers.ZooKeeperUse use) {
+    return CommandOutputReport.builder()
         .data("commits", use.commits())
         .data("renewals", use.renewals())
         .data("reads", use.reads())
@@ -145,12 +145,12 @@ public class NodesCommand extends NodeSubcommand {
         .build();
   }
 
-  private static Report member(ClusterMembers.Member member) {
+  private static CommandOutputReport member(ClusterMembers.Member member) {
     String slots =
         member.slots().stream()
             .map(slot -> "%s:%d".formatted(slot.array(), slot.slot()))
             .collect(Collectors.joining(" "));
-    return Report.builder()
+    return CommandOutputReport.builder()
         .field("number", "Number", member.number())
         .field("name", "Name", member.name())
         .field("state", "State", member.state())
@@ -162,8 +162,11 @@ public class NodesCommand extends NodeSubcommand {
         .build();
   }
 
-  private static Report arraySlot(ClusterMembers.ArraySlot slot) {
-    return Report.builder().data("array", slot.array()).data("slot", slot.slot()).build();
+  private static CommandOutputReport arraySlot(ClusterMembers.ArraySlot slot) {
+    return CommandOutputReport.builder()
+        .data("array", slot.array())
+        .data("slot", slot.slot())
+        .build();
   }
 
   /**

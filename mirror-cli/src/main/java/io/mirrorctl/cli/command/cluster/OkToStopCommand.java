@@ -2,13 +2,13 @@ package io.mirrorctl.cli.command.cluster;
 
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.StopReport;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -42,10 +42,10 @@ public final class OkToStopCommand extends NodeSubcommand {
     long limit = waitMillis();
     Env env = Env.system();
     long start = env.millis();
-    List<StopReport.Reason> shown = List.of();
-    StopReport report = check();
+    List<HostShutdownReadiness.Reason> shown = List.of();
+    HostShutdownReadiness report = check();
     while (!report.reasons().isEmpty() && env.millis() - start < limit) {
-      for (StopReport.Reason reason : report.reasons()) {
+      for (HostShutdownReadiness.Reason reason : report.reasons()) {
         if (!shown.contains(reason)) {
           console.note("waiting: %s", reason.text());
         }
@@ -72,7 +72,7 @@ public final class OkToStopCommand extends NodeSubcommand {
     }
   }
 
-  private StopReport check() throws IOException, InterruptedException {
+  private HostShutdownReadiness check() throws IOException, InterruptedException {
     return askIfKnown(new NodeRequest.OkToStop())
         .orElseThrow(() ->
             new CommandException(
@@ -80,10 +80,10 @@ public final class OkToStopCommand extends NodeSubcommand {
                 "the node runs an earlier release without this check; use mirrorctl status --test to verify that no array is degraded"));
   }
 
-  private static Report render(StopReport report) {
+  private static CommandOutputReport render(HostShutdownReadiness report) {
     boolean ok = report.reasons().isEmpty();
-    Report.Builder out =
-        Report.builder()
+    CommandOutputReport.Builder out =
+        CommandOutputReport.builder()
             .data("okToStop", ok)
             .line(ok ? "This host can be stopped." : "Do not stop this host now:");
     report.reasons().forEach(reason -> out.line("- " + reason.text()));
@@ -93,8 +93,8 @@ public final class OkToStopCommand extends NodeSubcommand {
         .build();
   }
 
-  private static Report render(StopReport.Reason reason) {
-    return Report.builder()
+  private static CommandOutputReport render(HostShutdownReadiness.Reason reason) {
+    return CommandOutputReport.builder()
         .data("kind", reason.kind())
         .data("array", reason.array())
         .data("text", reason.text())

@@ -8,7 +8,7 @@ import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -82,7 +82,7 @@ public record NodeConfigFile(
       String key = entry.getKey();
       ConfigValue value = entry.getValue();
       switch (key) {
-        case DISKS -> disks = ArrayConfigParser.disks(key, value, DiskSearch::checkPattern);
+        case DISKS -> disks = ArrayConfigParser.disks(key, value, MemberDiskScanner::checkPattern);
         case ARRAYS -> arrays.read(value);
         case TARGETS -> targets = TargetConfigParser.read(value);
         default ->

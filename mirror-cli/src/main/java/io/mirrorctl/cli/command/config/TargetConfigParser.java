@@ -5,7 +5,7 @@ import com.google.common.collect.ImmutableSet;
 import com.google.common.collect.Sets;
 import io.mirrorctl.cli.command.iscsi.TargetCommand;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.util.ArrayList;
 import java.util.List;
@@ -84,16 +84,18 @@ public final class TargetConfigParser {
                     + String.join(", ", Sets.union(KEYS.keySet(), OPTIONS)));
       }
     }
-    var made = (TargetChange.Create) change(new TargetCommand.Create(), words, name, NAME);
+    var made = (TargetChangeRequest.Create) change(new TargetCommand.Create(), words, name, NAME);
     String iqn = made.target();
-    List<TargetChange.Map> luns = new ArrayList<>();
+    List<TargetChangeRequest.Map> luns = new ArrayList<>();
     for (ConfigValue lun : items(table, LUNS)) {
-      luns.add((TargetChange.Map) change(new TargetCommand.MapLun(), "array", iqn, lun, LUNS));
+      luns.add(
+          (TargetChangeRequest.Map) change(new TargetCommand.MapLun(), "array", iqn, lun, LUNS));
     }
-    List<TargetChange.Allow> initiators = new ArrayList<>();
+    List<TargetChangeRequest.Allow> initiators = new ArrayList<>();
     for (ConfigValue initiator : items(table, INITIATORS)) {
       initiators.add(
-          (TargetChange.Allow) change(new TargetCommand.Allow(), NAME, iqn, initiator, INITIATORS));
+          (TargetChangeRequest.Allow)
+              change(new TargetCommand.Allow(), NAME, iqn, initiator, INITIATORS));
     }
     return new WantedTarget(iqn, made.mode(), luns, initiators);
   }
@@ -118,7 +120,7 @@ public final class TargetConfigParser {
    * @param what the key whose value becomes the command's second parameter, after the target name.
    *     If the item is a scalar, the item itself is that parameter.
    */
-  private static TargetChange change(
+  private static TargetChangeRequest change(
       TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)
       throws CommandException {
     List<String> words = new ArrayList<>();
@@ -151,7 +153,7 @@ public final class TargetConfigParser {
     return NodeConfigFile.arguments(option, key, place, value);
   }
 
-  private static TargetChange change(
+  private static TargetChangeRequest change(
       TargetCommand.Change command, List<String> words, ConfigValue value, String key)
       throws CommandException {
     try {

@@ -5,7 +5,7 @@ import com.google.common.collect.TreeRangeSet;
 import com.google.common.io.Closer;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.TestExitStatusOption;
-import io.mirrorctl.cli.output.ByteProgress;
+import io.mirrorctl.cli.output.ByteProgressDisplay;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -123,7 +123,7 @@ public final class CompareCommand extends DiskSubcommand {
     var comparison =
         new DiskComparison(members.stream().map(ComparedMember::data).toList(), bytes, env.io());
     DiskComparison.Result result;
-    try (ByteProgress progress = console.progress("compare", bytes, env)) {
+    try (ByteProgressDisplay progress = console.progress("compare", bytes, env)) {
       result = comparison.run(progress::at);
     }
     console.print(new ComparisonReport(members, bytes, result, dirty).build());

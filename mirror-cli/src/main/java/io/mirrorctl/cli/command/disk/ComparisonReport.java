@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.disk;
 
 import com.google.common.collect.Range;
 import com.google.common.collect.RangeSet;
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.answer.ByteSize;
@@ -19,12 +19,12 @@ import java.util.stream.Collectors;
 record ComparisonReport(
     List<ComparedMember> members, long bytes, DiskComparison.Result result, RangeSet<Long> dirty) {
 
-  Report build() {
+  CommandOutputReport build() {
     long differing = result.differingSectors() * SectorRange.SECTOR_BYTES;
     long unread = result.unreadSectors() * SectorRange.SECTOR_BYTES;
     long unlisted = result.rangeCount() - result.ranges().size();
     var report =
-        Report.builder()
+        CommandOutputReport.builder()
             .data("identical", result.identical())
             .data("sizeBytes", bytes)
             .data("skippedBytes", result.skippedBytes())
@@ -77,7 +77,7 @@ record ComparisonReport(
         : "; not all of them are covered by bitmap bits: a scrub (check, repair) will find those";
   }
 
-  private Report range(DifferingRange difference) {
+  private CommandOutputReport range(DifferingRange difference) {
     SectorRange sectors = difference.sectors();
     String coverage = coverage(difference);
     List<List<String>> groups = difference.agreeing().stream().map(this::names).toList();
@@ -96,7 +96,7 @@ record ComparisonReport(
     if (!bad.isEmpty()) {
       says.add("not readable on %s (bad-block log)".formatted(String.join(", ", bad)));
     }
-    return Report.builder()
+    return CommandOutputReport.builder()
         .line(
             "sectors %s (%s at byte %d): %s%s"
                 .formatted(
@@ -129,11 +129,11 @@ record ComparisonReport(
     return dirty.encloses(range) ? "all" : dirty.intersects(range) ? "some" : "none";
   }
 
-  private List<Report> memberRows() {
-    List<Report> rows = new ArrayList<>();
+  private List<CommandOutputReport> memberRows() {
+    List<CommandOutputReport> rows = new ArrayList<>();
     for (ComparedMember member : members) {
       rows.add(
-          Report.builder()
+          CommandOutputReport.builder()
               .data("path", member.device().name())
               .data("role", member.superblock().role())
               .data("events", member.superblock().events())

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.disk;
 
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapHeader;
@@ -27,7 +27,8 @@ import picocli.CommandLine.Command;
 public final class ExamineBitmapCommand extends ExamineSubcommand {
 
   @Override
-  Optional<String> examine(BlockDevice device, MemberMetadata metadata, Report.Builder report)
+  Optional<String> examine(
+      BlockDevice device, MemberMetadata metadata, CommandOutputReport.Builder report)
       throws IOException {
     report.field("path", "Disk", device.name());
     Optional<String> problem = problem(metadata.superblock());
@@ -55,17 +56,18 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
 
   /** Adds all slots to the report, and returns the problem of the first slot that has one. */
   private static Optional<String> addSlots(
-      BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException {
+      BlockDevice device, MemberMetadata metadata, CommandOutputReport.Builder report)
+      throws IOException {
     boolean clustered = metadata.bitmapKind() == BitmapKind.CLUSTERED;
     report.field("kind", "Kind", clustered ? "clustered" : "internal");
     Optional<String> problem = Optional.empty();
-    List<Report> slots = new ArrayList<>();
+    List<CommandOutputReport> slots = new ArrayList<>();
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       BitmapHeaderReadResult read = metadata.bitmapHeaders().get(slot);
       if (slot == 0) {
         SuperblockReport.header(read).ifPresent(header -> addArray(header, report));
       }
-      var one = Report.builder().field("slot", clustered ? "Node Slot" : "", slot);
+      var one = CommandOutputReport.builder().field("slot", clustered ? "Node Slot" : "", slot);
       Optional<String> wrong = addSlot(device, metadata, slot, read, one);
       one.data("problem", wrong);
       slots.add(one.build());
@@ -78,7 +80,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
   }
 
   /** Adds the header fields that are the same in every slot. */
-  private static void addArray(BitmapHeader header, Report.Builder report) {
+  private static void addArray(BitmapHeader header, CommandOutputReport.Builder report) {
     long syncBytes = Math.max(0, header.syncSize()) * SectorRange.SECTOR_BYTES;
     report
         .field("magic", "Magic", "6d746962")
@@ -117,7 +119,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
       MemberMetadata metadata,
       int slot,
       BitmapHeaderReadResult read,
-      Report.Builder report)
+      CommandOutputReport.Builder report)
       throws IOException {
     return switch (read) {
       case BitmapHeaderReadResult.Valid(BitmapHeader header) -> {
@@ -142,7 +144,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
     };
   }
 
-  private static void addHeader(BitmapHeader header, Report.Builder report) {
+  private static void addHeader(BitmapHeader header, CommandOutputReport.Builder report) {
     report
         .field("events", "Events", header.events(), Long.toUnsignedString(header.events()))
         .field(
@@ -158,7 +160,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
         .data("chunkBytes", header.chunksize());
   }
 
-  private static void addBits(BitmapSlotImage bits, Report.Builder report) {
+  private static void addBits(BitmapSlotImage bits, CommandOutputReport.Builder report) {
     long chunks = bits.geometry().chunks();
     long dirty = bits.dirtyChunks();
     report

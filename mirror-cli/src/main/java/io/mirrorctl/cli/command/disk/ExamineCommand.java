@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.disk;
 
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -33,7 +33,8 @@ import picocli.CommandLine.Command;
 public final class ExamineCommand extends ExamineSubcommand {
 
   @Override
-  Optional<String> examine(BlockDevice device, MemberMetadata metadata, Report.Builder report)
+  Optional<String> examine(
+      BlockDevice device, MemberMetadata metadata, CommandOutputReport.Builder report)
       throws IOException {
     report.line(device.name() + ":").data("path", device.name());
     return switch (metadata.superblock()) {
@@ -61,7 +62,10 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   private static void addFields(
-      BlockDevice device, MemberMetadata metadata, Superblock superblock, Report.Builder report)
+      BlockDevice device,
+      MemberMetadata metadata,
+      Superblock superblock,
+      CommandOutputReport.Builder report)
       throws IOException {
     var raw = RawSuperblock.read(device, superblock.superOffset());
     if (raw.isPresent()) {
@@ -90,7 +94,10 @@ public final class ExamineCommand extends ExamineSubcommand {
    * checksums.
    */
   private static void addChecksums(
-      BlockDevice device, MemberMetadata metadata, Superblock superblock, Report.Builder report) {
+      BlockDevice device,
+      MemberMetadata metadata,
+      Superblock superblock,
+      CommandOutputReport.Builder report) {
     Optional<ChecksumCodec.Label> label = label(device, metadata, superblock);
     boolean kept = superblock.keepsChecksums();
     if (!kept && label.isEmpty()) {
@@ -105,7 +112,7 @@ public final class ExamineCommand extends ExamineSubcommand {
         .text("Data Checksums", text)
         .group(
             "checksums",
-            Report.builder()
+            CommandOutputReport.builder()
                 .data("kept", kept)
                 .data("label", label.isPresent())
                 .data("verify_all", label.map(ChecksumCodec.Label::verifiesAll))
@@ -147,13 +154,13 @@ public final class ExamineCommand extends ExamineSubcommand {
    * mdadm does not show them.
    */
   private static void addClaims(
-      BlockDevice device, MemberMetadata metadata, UUID array, Report.Builder report)
+      BlockDevice device, MemberMetadata metadata, UUID array, CommandOutputReport.Builder report)
       throws IOException {
     Optional<OwnershipClaimArea> area = metadata.claimArea();
     if (area.isEmpty()) {
       return;
     }
-    List<Report> claims = new ArrayList<>();
+    List<CommandOutputReport> claims = new ArrayList<>();
     List<OwnershipClaimReadResult> reads = area.get().read(device);
     for (int slot = 0; slot < reads.size(); slot++) {
       switch (reads.get(slot)) {
@@ -180,8 +187,8 @@ public final class ExamineCommand extends ExamineSubcommand {
             Instant.ofEpochMilli(block.writtenMillis()));
   }
 
-  private static Report data(OwnershipClaimBlock block) {
-    return Report.builder()
+  private static CommandOutputReport data(OwnershipClaimBlock block) {
+    return CommandOutputReport.builder()
         .data("slot", block.slot())
         .data("state", block.isHeld() ? "held" : "released")
         .data("cluster", block.owner().cluster())

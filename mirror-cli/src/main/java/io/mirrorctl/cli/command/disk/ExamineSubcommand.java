@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.disk;
 
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -29,7 +29,8 @@ abstract class ExamineSubcommand extends DiskSubcommand {
    * @return a description of the disk's problem, or empty if it has none
    */
   abstract Optional<String> examine(
-      BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException;
+      BlockDevice device, MemberMetadata metadata, CommandOutputReport.Builder report)
+      throws IOException;
 
   /**
    * Prints the reports of all disks, followed by the disks' problems. Fails if any disk has a
@@ -38,11 +39,11 @@ abstract class ExamineSubcommand extends DiskSubcommand {
   @Override
   protected final ExitCode run(Console console) throws IOException {
     DiskOpener opener = disks();
-    List<Report> reports = new ArrayList<>();
+    List<CommandOutputReport> reports = new ArrayList<>();
     List<CommandFailure> failures = new ArrayList<>();
     for (String disk : disks(disks)) {
       try (BlockDevice device = opener.open(disk, new DeviceAccess.ReadOnly())) {
-        Report.Builder report = Report.builder();
+        CommandOutputReport.Builder report = CommandOutputReport.builder();
         Optional<String> problem = examine(device, MemberMetadata.read(device), report);
         reports.add(report.data("problem", problem).build());
         problem.ifPresent(
@@ -50,7 +51,7 @@ abstract class ExamineSubcommand extends DiskSubcommand {
       } catch (IOException e) {
         failures.add(CommandFailure.of(e));
         reports.add(
-            Report.builder()
+            CommandOutputReport.builder()
                 .field("path", "Disk", disk)
                 .field("problem", "Problem", CommandFailure.of(e).text())
                 .build());

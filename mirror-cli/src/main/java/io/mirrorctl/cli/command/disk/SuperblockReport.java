@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.disk;
 
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
@@ -36,10 +36,13 @@ final class SuperblockReport {
   private final MemberMetadata metadata;
   private final Superblock s;
   private final RawSuperblock raw;
-  private final Report.Builder report;
+  private final CommandOutputReport.Builder report;
 
   private SuperblockReport(
-      MemberMetadata metadata, Superblock superblock, RawSuperblock raw, Report.Builder report) {
+      MemberMetadata metadata,
+      Superblock superblock,
+      RawSuperblock raw,
+      CommandOutputReport.Builder report) {
     this.metadata = metadata;
     this.s = superblock;
     this.raw = raw;
@@ -52,7 +55,10 @@ final class SuperblockReport {
    * @param raw the bytes of the same superblock
    */
   static void add(
-      MemberMetadata metadata, Superblock superblock, RawSuperblock raw, Report.Builder report) {
+      MemberMetadata metadata,
+      Superblock superblock,
+      RawSuperblock raw,
+      CommandOutputReport.Builder report) {
     var fields = new SuperblockReport(metadata, superblock, raw, report);
     fields.addArray();
     fields.addLayout();

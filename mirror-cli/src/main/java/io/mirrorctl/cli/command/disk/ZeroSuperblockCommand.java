@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.disk;
 
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -48,7 +48,7 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
         places.add(places(device));
         InUseDiskGuard.check(device, Env.system());
       }
-      List<Report> reports = new ArrayList<>();
+      List<CommandOutputReport> reports = new ArrayList<>();
       for (int i = 0; i < places.size(); i++) {
         reports.add(erase(open.devices().get(i), places.get(i), !dryRun.isGiven()));
       }
@@ -71,15 +71,15 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
     return places;
   }
 
-  private static Report erase(BlockDevice device, List<SectorRange> places, boolean really)
-      throws IOException {
+  private static CommandOutputReport erase(
+      BlockDevice device, List<SectorRange> places, boolean really) throws IOException {
     if (really) {
       for (SectorRange place : places) {
         SuperblockErasure.erase(device, place);
       }
     }
     List<Long> sectors = places.stream().map(SectorRange::start).toList();
-    return Report.builder()
+    return CommandOutputReport.builder()
         .data("path", device.name())
         .data("erasedSectors", sectors)
         .data("dryRun", !really)

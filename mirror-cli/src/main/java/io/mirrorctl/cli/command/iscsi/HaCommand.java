@@ -1,13 +1,13 @@
 package io.mirrorctl.cli.command.iscsi;
 
-import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.OutputSeverity;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.HeadsStatus;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import java.io.IOException;
 import java.util.Optional;
 import picocli.CommandLine.Command;
@@ -28,7 +28,7 @@ import picocli.CommandLine.Parameters;
       HaCommand.Renew.class,
       HaCommand.Forget.class
     })
-public final class HaCommand extends GroupCommand {
+public final class HaCommand extends NodeRequestCommandGroup {
 
   HaCommand() {
     super("the heads");
@@ -119,9 +119,9 @@ public final class HaCommand extends GroupCommand {
     }
   }
 
-  private static Report report(HeadsStatus status) {
-    Report.Builder report =
-        Report.builder()
+  private static CommandOutputReport report(IscsiHeadsStatus status) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .field("mode", "Mode", status.mode())
             .field("state", "State", status.state(), because(status.state(), status.reason()))
             .data("reason", status.reason())
@@ -131,7 +131,7 @@ public final class HaCommand extends GroupCommand {
             .table("components", status.components().stream().map(HaCommand::component).toList())
             .line("")
             .table("heads", status.heads().stream().map(HaCommand::head).toList());
-    for (HeadsStatus.Head head : status.heads()) {
+    for (IscsiHeadsStatus.Head head : status.heads()) {
       head.waiting()
           .ifPresent(why ->
               report.line(
@@ -139,7 +139,7 @@ public final class HaCommand extends GroupCommand {
                   OutputSeverity.WARNING));
     }
     report.line("").table("luns", status.luns().stream().map(HaCommand::lun).toList());
-    for (HeadsStatus.Lun lun : status.luns()) {
+    for (IscsiHeadsStatus.Lun lun : status.luns()) {
       lun.trouble()
           .ifPresent(why ->
               report.line(
@@ -148,7 +148,7 @@ public final class HaCommand extends GroupCommand {
     return report.build();
   }
 
-  private static String link(HeadsStatus.Link link) {
+  private static String link(IscsiHeadsStatus.Link link) {
     return because(link.state(), link.reason());
   }
 
@@ -156,15 +156,15 @@ public final class HaCommand extends GroupCommand {
     return state + reason.map(": "::concat).orElse("");
   }
 
-  private static Report component(HeadsStatus.Component one) {
-    return Report.builder()
+  private static CommandOutputReport component(IscsiHeadsStatus.Component one) {
+    return CommandOutputReport.builder()
         .field("component", "Component", one.component())
         .field("state", "State", one.state())
         .build();
   }
 
-  private static Report head(HeadsStatus.Head head) {
-    return Report.builder()
+  private static CommandOutputReport head(IscsiHeadsStatus.Head head) {
+    return CommandOutputReport.builder()
         .field("node", "Node", head.node())
         .field("state", "State", head.state())
         .field("role", "Role", head.role())
@@ -174,8 +174,8 @@ public final class HaCommand extends GroupCommand {
         .build();
   }
 
-  private static Report lun(HeadsStatus.Lun lun) {
-    return Report.builder()
+  private static CommandOutputReport lun(IscsiHeadsStatus.Lun lun) {
+    return CommandOutputReport.builder()
         .field("target", "Target", lun.target())
         .field("lun", "LUN", lun.lun())
         .field("array", "Array", lun.array())

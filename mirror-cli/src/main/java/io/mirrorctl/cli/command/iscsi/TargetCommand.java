@@ -1,12 +1,12 @@
 package io.mirrorctl.cli.command.iscsi;
 
-import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetRecord;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -34,7 +34,7 @@ import picocli.CommandLine.Parameters;
       TargetCommand.Delete.class,
       TargetCommand.ListAll.class
     })
-public final class TargetCommand extends GroupCommand {
+public final class TargetCommand extends NodeRequestCommandGroup {
 
   TargetCommand() {
     super("a target");
@@ -53,7 +53,7 @@ public final class TargetCommand extends GroupCommand {
      *
      * @throws IllegalArgumentException if the options are invalid
      */
-    public abstract TargetChange change(String iqn);
+    public abstract TargetChangeRequest change(String iqn);
 
     @Override
     protected final ExitCode run(Console console) throws IOException, InterruptedException {
@@ -83,11 +83,12 @@ public final class TargetCommand extends GroupCommand {
     private boolean balanced;
 
     @Override
-    public TargetChange change(String iqn) {
-      if (balanced && !mode.equals(Optional.of(TargetMode.ACTIVE_ACTIVE.word()))) {
+    public TargetChangeRequest change(String iqn) {
+      if (balanced && !mode.equals(Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE.word()))) {
         throw new IllegalArgumentException("--balanced needs --mode active-active");
       }
-      return new TargetChange.Create(iqn, mode.map(word -> TargetMode.of(word, balanced)));
+      return new TargetChangeRequest.Create(
+          iqn, mode.map(word -> IscsiTargetMultipathMode.of(word, balanced)));
     }
   }
 
@@ -190,8 +191,8 @@ public final class TargetCommand extends GroupCommand {
     }
 
     @Override
-    public TargetChange change(String iqn) {
-      return new TargetChange.Map(
+    public TargetChangeRequest change(String iqn) {
+      return new TargetChangeRequest.Map(
           iqn,
           array(array),
           optional(lun),
@@ -222,8 +223,8 @@ public final class TargetCommand extends GroupCommand {
     private int lun;
 
     @Override
-    public TargetChange change(String iqn) {
-      return new TargetChange.Unmap(iqn, lun);
+    public TargetChangeRequest change(String iqn) {
+      return new TargetChangeRequest.Unmap(iqn, lun);
     }
   }
 
@@ -268,8 +269,8 @@ public final class TargetCommand extends GroupCommand {
     private Optional<Path> mutualSecret;
 
     @Override
-    public TargetChange change(String iqn) {
-      return new TargetChange.Allow(
+    public TargetChangeRequest change(String iqn) {
+      return new TargetChangeRequest.Allow(
           iqn,
           initiator,
           proof("--chap-user", user, "--chap-secret-file", secret),
@@ -302,8 +303,8 @@ public final class TargetCommand extends GroupCommand {
     private String initiator;
 
     @Override
-    public TargetChange change(String iqn) {
-      return new TargetChange.Deny(iqn, initiator);
+    public TargetChangeRequest change(String iqn) {
+      return new TargetChangeRequest.Deny(iqn, initiator);
     }
   }
 
@@ -312,8 +313,8 @@ public final class TargetCommand extends GroupCommand {
       description = "Delete a target that no initiator uses. Its arrays keep their data.")
   static final class Delete extends Change {
     @Override
-    public TargetChange change(String iqn) {
-      return new TargetChange.Delete(iqn);
+    public TargetChangeRequest change(String iqn) {
+      return new TargetChangeRequest.Delete(iqn);
     }
   }
 

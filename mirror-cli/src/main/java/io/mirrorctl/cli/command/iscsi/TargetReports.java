@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.iscsi;
 
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.util.List;
 import java.util.Optional;
@@ -13,13 +13,13 @@ public final class TargetReports {
   private TargetReports() {}
 
   /** Returns the report for all targets. */
-  static Report list(Console console, List<TargetStatus> targets) {
+  static CommandOutputReport list(Console console, List<TargetStatus> targets) {
     if (!console.isHumanReadable()) {
-      return Report.builder()
+      return CommandOutputReport.builder()
           .items("targets", targets.stream().map(TargetReports::data).toList())
           .build();
     }
-    Report.Builder report = Report.builder();
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (targets.isEmpty()) {
       report.line("no targets; mirrorctl target create IQN creates one");
     }
@@ -29,8 +29,8 @@ public final class TargetReports {
 
   /** The target and LUN number at which initiators find an array. */
   private record LunLocation(TargetStatus target, int lun) {
-    Report data() {
-      return Report.builder()
+    CommandOutputReport data() {
+      return CommandOutputReport.builder()
           .data("target", target.iqn())
           .data("lun", lun)
           .data("sessions", target.sessions().size())
@@ -81,15 +81,15 @@ public final class TargetReports {
   }
 
   /** Returns the section of an array's report that describes the array's LUN. */
-  public static Report lun(String array, List<TargetStatus> targets) {
+  public static CommandOutputReport lun(String array, List<TargetStatus> targets) {
     Optional<LunLocation> place = place(array, targets);
-    Report.Builder report = Report.builder();
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     place.ifPresent(found -> report.text("iSCSI", found.toString()));
     return report.group("lun", place.map(LunLocation::data)).build();
   }
 
-  private static Report data(TargetStatus target) {
-    return Report.builder()
+  private static CommandOutputReport data(TargetStatus target) {
+    return CommandOutputReport.builder()
         .data("iqn", target.iqn())
         .data("mode", target.mode())
         .data("balanced", target.balanced())
@@ -100,14 +100,17 @@ public final class TargetReports {
             "initiators",
             target.initiators().stream()
                 .map(one ->
-                    Report.builder().data("name", one.name()).data("chap", one.chap()).build())
+                    CommandOutputReport.builder()
+                        .data("name", one.name())
+                        .data("chap", one.chap())
+                        .build())
                 .toList())
         .items("sessions", target.sessions().stream().map(TargetReports::session).toList())
         .build();
   }
 
-  private static Report lun(TargetStatus.Lun lun) {
-    return Report.builder()
+  private static CommandOutputReport lun(TargetStatus.Lun lun) {
+    return CommandOutputReport.builder()
         .data("lun", lun.lun())
         .data("array", lun.array())
         .data("identity", lun.identity())
@@ -121,8 +124,8 @@ public final class TargetReports {
         .build();
   }
 
-  private static Report session(TargetStatus.Session session) {
-    return Report.builder()
+  private static CommandOutputReport session(TargetStatus.Session session) {
+    return CommandOutputReport.builder()
         .data("initiator", session.initiator())
         .data("isid", session.isid())
         .data("head", session.head())

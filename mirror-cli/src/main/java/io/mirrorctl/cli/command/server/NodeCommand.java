@@ -3,25 +3,25 @@ package io.mirrorctl.cli.command.server;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.net.HostAndPort;
-import io.mirrorctl.attach.AttachmentProblems;
+import io.mirrorctl.attach.AttachmentProblemFinder;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.net.URLEncoder;
@@ -181,7 +181,7 @@ public final class NodeCommand extends DiskSubcommand {
         target.secretFileProblems().forEach(text -> console.note("%s", text));
       }
       console.print(
-          Report.builder()
+          CommandOutputReport.builder()
               .line("A node can start with this configuration.")
               .data("usable", true)
               .build());
@@ -193,8 +193,8 @@ public final class NodeCommand extends DiskSubcommand {
     cluster.warn(console);
     var life = new NodeLifecycle(console);
     ServerLifecycle.onEnd(life::end);
-    Node node = life.start(config);
-    AttachmentProblems.reportThrough(node);
+    NodeDaemon node = life.start(config);
+    AttachmentProblemFinder.reportThrough(node);
     ServerLifecycle.serve(node.readyLine(), console);
     return ExitCode.DONE;
   }
@@ -304,6 +304,11 @@ public final class NodeCommand extends DiskSubcommand {
   private NodeRequest.Assemble toAssemble(String text) {
     AssembleOption option = AssembleOption.parse(text);
     return new NodeRequest.Assemble(
-        ArrayNames.check(option.name()), disks(option.disks()), run, readOnly, force, coherent);
+        ArrayNameValidator.check(option.name()),
+        disks(option.disks()),
+        run,
+        readOnly,
+        force,
+        coherent);
   }
 }

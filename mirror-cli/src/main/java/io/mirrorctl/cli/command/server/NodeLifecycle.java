@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -31,16 +31,16 @@ final class NodeLifecycle {
   private static final long START_TIMEOUT_SECONDS = 30;
 
   private final Console console;
-  private final CompletableFuture<Node> node = new CompletableFuture<>();
+  private final CompletableFuture<NodeDaemon> node = new CompletableFuture<>();
   private volatile boolean ending;
 
   NodeLifecycle(Console console) {
     this.console = console;
   }
 
-  Node start(NodeConfig config) throws IOException, InterruptedException {
+  NodeDaemon start(NodeConfig config) throws IOException, InterruptedException {
     try {
-      Node started = startWhenZooKeeperIsUp(config);
+      NodeDaemon started = startWhenZooKeeperIsUp(config);
       node.complete(started);
       return started;
     } catch (IOException | RuntimeException | Error e) {
@@ -59,11 +59,12 @@ final class NodeLifecycle {
    * Starts the node, and retries while ZooKeeper is unavailable. Hosts boot in any order, so
    * ZooKeeper may come up long after this node.
    */
-  private Node startWhenZooKeeperIsUp(NodeConfig config) throws IOException, InterruptedException {
+  private NodeDaemon startWhenZooKeeperIsUp(NodeConfig config)
+      throws IOException, InterruptedException {
     Env env = Env.system();
     while (true) {
       try {
-        return Node.start(config, env, () -> ending);
+        return NodeDaemon.start(config, env, () -> ending);
       } catch (IOException e) {
         if (ending || Throwables.getCausalChain(e).stream().noneMatch(NodeLifecycle::isOutage)) {
           throw e;
@@ -87,7 +88,7 @@ final class NodeLifecycle {
   void end() {
     boolean failed = node.isCancelled();
     ending = true;
-    Node started;
+    NodeDaemon started;
     try {
       started = node.copy().orTimeout(START_TIMEOUT_SECONDS, TimeUnit.SECONDS).join();
     } catch (CancellationException | CompletionException e) {

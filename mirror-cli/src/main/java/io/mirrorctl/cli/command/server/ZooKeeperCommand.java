@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.server;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EnsembleMember;
 import io.mirrorctl.node.answer.CommandFailure;
@@ -48,7 +48,7 @@ public final class ZooKeeperCommand extends Subcommand {
     }
     // There is no shutdown hook: acknowledged changes are durable, and ZooKeeper's own exit status
     // must be preserved.
-    Background.onCompletion(
+    BackgroundTasks.onCompletion(
         member.stopped(),
         (_, failure) -> {
           console.fail(

@@ -1,11 +1,11 @@
 package io.mirrorctl.cli.command.watch;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.DurationFormatter;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.List;
@@ -30,22 +30,22 @@ public final class LocksCommand extends NodeSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    List<ArrayLocks> arrays = ask(console, new NodeRequest.Locks(name.map(this::array)));
+    List<ArrayLockReport> arrays = ask(console, new NodeRequest.Locks(name.map(this::array)));
     console.print(locks(arrays));
     return ExitCode.DONE;
   }
 
   /** Returns the report of the locks of clustered arrays. */
-  private static Report locks(List<ArrayLocks> arrays) {
-    Report.Builder report = Report.builder();
+  private static CommandOutputReport locks(List<ArrayLockReport> arrays) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (arrays.isEmpty()) {
       report.line("no shared arrays");
     }
     return report.items("arrays", arrays.stream().map(LocksCommand::locks).toList()).build();
   }
 
-  private static Report locks(ArrayLocks array) {
-    return Report.builder()
+  private static CommandOutputReport locks(ArrayLockReport array) {
+    return CommandOutputReport.builder()
         .line("%s, generation %d".formatted(array.name(), array.generation()))
         .data("name", array.name())
         .data("lockspace", array.lockspace())
@@ -54,8 +54,8 @@ public final class LocksCommand extends NodeSubcommand {
         .build();
   }
 
-  private static Report lock(ArrayLocks.Entry lock) {
-    return Report.builder()
+  private static CommandOutputReport lock(ArrayLockReport.Entry lock) {
+    return CommandOutputReport.builder()
         .field("resource", "Resource", lock.resource())
         .field("slot", "Slot", lock.slot())
         .field("node", "Node", lock.node(), lock.node().orElse("?"))

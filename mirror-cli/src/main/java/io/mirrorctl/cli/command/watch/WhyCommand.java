@@ -3,8 +3,8 @@ package io.mirrorctl.cli.command.watch;
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
@@ -31,7 +31,8 @@ public final class WhyCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     List<BlockedOperation> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
-    Report.Builder report = Report.builder().addAll(report(console, waiters));
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder().addAll(report(console, waiters));
     askIfKnown(new NodeRequest.Problems())
         .map(this::relevant)
         .ifPresent(health -> report.addAll(HealthReport.of(health, console)));
@@ -50,8 +51,8 @@ public final class WhyCommand extends NodeSubcommand {
         health.stale());
   }
 
-  private static Report report(Console console, List<BlockedOperation> waiters) {
-    Report.Builder report = Report.builder();
+  private static CommandOutputReport report(Console console, List<BlockedOperation> waiters) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
     }
@@ -63,8 +64,8 @@ public final class WhyCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static Report waiter(BlockedOperation waiter) {
-    return Report.builder()
+  private static CommandOutputReport waiter(BlockedOperation waiter) {
+    return CommandOutputReport.builder()
         .data("array", waiter.array())
         .data("who", waiter.who())
         .data("what", waiter.what())
@@ -77,7 +78,7 @@ public final class WhyCommand extends NodeSubcommand {
   }
 
   private static void addLines(
-      BlockedOperation waiter, String indent, String lead, Report.Builder to) {
+      BlockedOperation waiter, String indent, String lead, CommandOutputReport.Builder to) {
     to.line(indent + lead + WaitReasonPrinter.sentence(waiter));
     waiter.advice().ifPresent(advice -> to.line("%s  (%s)".formatted(indent, advice)));
     waiter.because().forEach(reason -> addLines(reason, indent + "  ", "as ", to));

@@ -19,7 +19,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.DiskServer;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -39,15 +39,15 @@ class RememberedArraysTest {
     return Files.write(directory.resolve(name), new byte[16 << 20]);
   }
 
-  private Node start(NodeConfig config, String... disks) throws Exception {
+  private NodeDaemon start(NodeConfig config, String... disks) throws Exception {
     var scan =
         new ScanConfig(List.of(disks), List.of())
             .withLast(directory.resolve(config.name() + ".json"));
-    return Node.start(
+    return NodeDaemon.start(
         config.withSocket(directory.resolve(config.name() + ".sock")).withScan(scan), Env.system());
   }
 
-  private static Cli.Run run(int status, Node node, Object... arguments) {
+  private static Cli.Run run(int status, NodeDaemon node, Object... arguments) {
     Cli.Run run = Cli.at(node.socket().orElseThrow(), arguments);
     assertThat(run.code()).as(run.err()).isEqualTo(status);
     return run;
@@ -59,7 +59,7 @@ class RememberedArraysTest {
 
   @Test
   void aStandaloneNodeFollowsTheMembersUntilTheArrayIsForgotten() throws Exception {
-    try (Node node = start(NodeConfig.of("n1"))) {
+    try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       run(0, node, "create", "vol", disk("a"), "missing", "--start");
       Path second = disk("b");
       assertThat(run(1, node, "create", "vol", second, "--start").err()).contains("already has");
@@ -69,11 +69,11 @@ class RememberedArraysTest {
       assertThat(run(0, node, "stop", "vol").err()).contains("starts again", "--forget");
       assertThat(run(0, node, "assemble", "--scan").out()).contains("vol: assembled");
     }
-    try (Node node = start(NodeConfig.of("n1"))) {
+    try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       assertThat(run(0, node, "status").out()).contains("[UU]");
       assertThat(run(0, node, "stop", "vol", "--forget").err()).isEmpty();
     }
-    try (Node node = start(NodeConfig.of("n1"))) {
+    try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       assertThat(node.ask(new NodeRequest.Status())).isEmpty();
     }
   }
@@ -94,7 +94,7 @@ class RememberedArraysTest {
             .formatted(MdUuid.parse(uuid), directory));
     Files.write(records.resolve("damaged.json"), new byte[] {-1, 0});
     Path later = Files.writeString(records.resolve("later.json"), "{\"version\":2}");
-    try (Node node = start(NodeConfig.of("n1"))) {
+    try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       assertThat(run(0, node, "status").out()).contains("[UU]");
       assertThat(run(1, node, "create", "later", disk("c"), "--start").err())
           .contains("later release");
@@ -106,12 +106,12 @@ class RememberedArraysTest {
   void aNodeIsNotReadyWhileARememberedArrayCannotStart() throws Exception {
     Path disk = disk("a");
     NodeConfig config = NodeConfig.of("n1").withHttp(HttpAddress.parse(":0"));
-    try (Node node = start(config)) {
+    try (NodeDaemon node = start(config)) {
       run(0, node, "create", "vol", disk, "--start");
       assertThat(Http.get(node.httpAddress().orElseThrow(), "/ready").body()).isEqualTo("ready\n");
     }
     Files.delete(disk);
-    try (Node node = start(config)) {
+    try (NodeDaemon node = start(config)) {
       assertThat(Http.get(node.httpAddress().orElseThrow(), "/ready").body())
           .contains("array vol is not in use");
       assertThat(run(1, node, "status", "--test").out()).contains("array-waiting");
@@ -129,7 +129,7 @@ class RememberedArraysTest {
   @Test
   void aNodeWithoutAnNbdAddressOffersAPrivateSocket() throws Exception {
     Path sockets = directory.resolve("n1.sock.d");
-    try (Node node = start(NodeConfig.of("n1"))) {
+    try (NodeDaemon node = start(NodeConfig.of("n1"))) {
       run(0, node, "create", "vol", disk("a"), "--start");
       assertThat(node.ask(new NodeRequest.NbdAddresses()))
           .containsExactly("unix:" + sockets + "/nbd");
@@ -158,8 +158,8 @@ class RememberedArraysTest {
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         var _ = DiskServer.start(export, Env.system());
-        Node n1 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n1")));
-        Node n2 =
+        NodeDaemon n1 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n1")));
+        NodeDaemon n2 =
             start(
                 NodeConfig.of(CommandRig.cluster(zookeeper, "n2")),
                 "nbd+unix:///sdb?socket=" + socket)) {
@@ -169,7 +169,7 @@ class RememberedArraysTest {
       run(0, n1, "create", "own", disk("c"), "--bitmap", "internal", "--start");
       assertThat(n1.ask(new NodeRequest.Discover()).sharedArrays()).containsExactly("vol");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));
-      try (Node n3 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n3")))) {
+      try (NodeDaemon n3 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n3")))) {
         assertThat(n3.ask(new NodeRequest.Status()))
             .extracting(ArraySummary::name)
             .containsExactly("vol");

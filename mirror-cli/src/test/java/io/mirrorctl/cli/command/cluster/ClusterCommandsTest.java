@@ -11,7 +11,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -348,7 +348,7 @@ class ClusterCommandsTest {
   void aChangeThatWouldBreakAnAttachmentIsRefused() throws IOException {
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
     one.done("assemble", "own", own.get(0), own.get(1));
-    var host = new AttachLock.Client(new UUID(1, 1), "h1");
+    var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     var uri = NbdUri.parse(one.uri("own"));
     NbdDevice device = NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, false, Env.system());
     assertThat(device.description()).as("by which the host knows it again").contains(", UUID ");

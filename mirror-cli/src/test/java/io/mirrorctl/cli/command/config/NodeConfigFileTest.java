@@ -11,7 +11,7 @@ import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetRecord;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -423,7 +423,9 @@ class NodeConfigFileTest {
     assertThat(targets)
         .extracting(WantedTarget::mode)
         .containsExactly(
-            Optional.empty(), Optional.of(TargetMode.PROXY), Optional.of(TargetMode.BALANCED));
+            Optional.empty(),
+            Optional.of(IscsiTargetMultipathMode.PROXY),
+            Optional.of(IscsiTargetMultipathMode.BALANCED));
   }
 
   @ParameterizedTest

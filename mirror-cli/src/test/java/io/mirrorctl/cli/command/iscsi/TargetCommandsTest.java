@@ -16,7 +16,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetRecord.Proof;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -353,7 +353,7 @@ class TargetCommandsTest {
       Files.writeString(file, done(node.run("config")));
     }
     var lun =
-        TargetChange.Map.builder(DISKS, "m")
+        TargetChangeRequest.Map.builder(DISKS, "m")
             .lun(7)
             .thin(false)
             .removable(true)
@@ -362,7 +362,7 @@ class TargetCommandsTest {
             .sharedWithNbd(true)
             .build();
     var host =
-        new TargetChange.Allow(
+        new TargetChangeRequest.Allow(
             DISKS,
             HOST,
             Optional.of(new Proof("007", chap.toString())),

@@ -9,7 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
@@ -137,7 +137,7 @@ class MonitorCommandTest {
     await("m member-failed*");
 
     rig.close();
-    Node again = Node.start(NodeConfig.of("n1").withSocket(rig.socket()), Env.system());
+    NodeDaemon again = NodeDaemon.start(NodeConfig.of("n1").withSocket(rig.socket()), Env.system());
     try {
       done("assemble", "m", disks.get(0), "--run");
       done("assemble", "x", spare, "--run");

@@ -6,8 +6,8 @@ import com.google.common.base.Suppliers;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.Topology;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.File;
 import java.io.IOException;
@@ -22,7 +22,7 @@ import java.util.regex.Pattern;
 final class DiskAliases {
   private static final Pattern ALIAS = Pattern.compile("[^/:]+:[^/:]+");
 
-  private final Supplier<Optional<Topology>> topology;
+  private final Supplier<Optional<KnownServerAddresses>> topology;
 
   DiskAliases(Supplier<NodeClient> node) {
     this.topology = Suppliers.memoize(() -> query(node.get()));
@@ -43,7 +43,9 @@ final class DiskAliases {
    */
   String resolve(String typed) {
     Map<String, String> disks =
-        isAlias(typed) ? topology.get().map(Topology::disks).orElse(Map.of()) : Map.of();
+        isAlias(typed)
+            ? topology.get().map(KnownServerAddresses::disks).orElse(Map.of())
+            : Map.of();
     checkArgument(
         disks.isEmpty() || disks.containsKey(typed),
         "%s is neither a file nor one of the cluster's disks, which are %s; to export a disk, run mirrorctl setup --disk DISK on its host",
@@ -54,10 +56,10 @@ final class DiskAliases {
 
   /** Returns the certificates with which the local node opens its disks. */
   NbdClientTls tls() {
-    return topology.get().map(Topology::clientTls).orElse(NbdClientTls.DEFAULT);
+    return topology.get().map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT);
   }
 
-  private static Optional<Topology> query(NodeClient node) {
+  private static Optional<KnownServerAddresses> query(NodeClient node) {
     try {
       return Optional.of(node.ask(new NodeRequest.Discover()));
     } catch (IOException e) {

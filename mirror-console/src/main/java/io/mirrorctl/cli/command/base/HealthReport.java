@@ -1,10 +1,10 @@
 package io.mirrorctl.cli.command.base;
 
 import com.google.common.base.Strings;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.DurationFormatter;
 import io.mirrorctl.cli.output.OutputSeverity;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.Problem;
@@ -24,8 +24,8 @@ public final class HealthReport {
   /**
    * Returns a report of the node's problems. The human-readable form is empty if nothing is wrong.
    */
-  public static Report of(Health health, Console console) {
-    Report.Builder report = Report.builder();
+  public static CommandOutputReport of(Health health, Console console) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       return report
           .data("health", health.status())
@@ -72,8 +72,8 @@ public final class HealthReport {
     };
   }
 
-  private static Report data(Problem problem) {
-    return Report.builder()
+  private static CommandOutputReport data(Problem problem) {
+    return CommandOutputReport.builder()
         .data("code", problem.code())
         .data("severity", problem.severity().toString())
         .data("array", Strings.emptyToNull(problem.array()))

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.base;
 
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -75,7 +75,7 @@ public abstract class NodeSubcommand extends Subcommand {
   protected final ExitCode sendAndPrint(Console console, NodeRequest<NodeRequest.Outcome> request)
       throws IOException, InterruptedException {
     String done = ask(console, request).text();
-    console.print(Report.builder().data("done", done).line(done).build());
+    console.print(CommandOutputReport.builder().data("done", done).line(done).build());
     return ExitCode.DONE;
   }
 
@@ -91,7 +91,7 @@ public abstract class NodeSubcommand extends Subcommand {
     }
     String would = String.join("; ", effects);
     console.print(
-        Report.builder()
+        CommandOutputReport.builder()
             .data("dryRun", true)
             .data("would", would)
             .line("dry run: %s; nothing was changed".formatted(would))

@@ -4,7 +4,7 @@ import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -100,7 +100,7 @@ public abstract class Subcommand implements Callable<Integer> {
 
   /** Validates an array name from the command line. */
   protected final String array(String typed) {
-    return parsed(() -> ArrayNames.check(typed));
+    return parsed(() -> ArrayNameValidator.check(typed));
   }
 
   /** Parses the value of an option that takes a duration. */

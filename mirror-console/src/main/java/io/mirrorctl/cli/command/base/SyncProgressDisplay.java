@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.base;
 
-import io.mirrorctl.cli.output.ByteProgress;
-import io.mirrorctl.cli.output.Progress;
+import io.mirrorctl.cli.output.ByteProgressDisplay;
+import io.mirrorctl.cli.output.ConsoleProgressBar;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SyncState;
@@ -16,7 +16,7 @@ public final class SyncProgressDisplay {
    * Sends a request to the node and shows its progress until the response arrives. The progress
    * display is then closed.
    */
-  public static <T> T follow(Progress progress, NodeClient node, NodeRequest<T> request)
+  public static <T> T follow(ConsoleProgressBar progress, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     try (progress) {
       return node.ask(
@@ -35,6 +35,8 @@ public final class SyncProgressDisplay {
       return "paused";
     }
     String speed = ByteSize.text(sync.bytesPerSecond()) + "/s";
-    return sync.etaSeconds() < 0 ? speed : speed + ", " + ByteProgress.timeLeft(sync.etaSeconds());
+    return sync.etaSeconds() < 0
+        ? speed
+        : speed + ", " + ByteProgressDisplay.timeLeft(sync.etaSeconds());
   }
 }

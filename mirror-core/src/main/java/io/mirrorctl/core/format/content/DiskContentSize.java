@@ -38,7 +38,8 @@ public record DiskContentSize(String kind, long sectors) {
     var reader = AlignedReader.ignoringBadSectors(device);
 
     Stream.Builder<DiskContentSize> found = Stream.builder();
-    found.add(new DiskContentSize("file system or LVM volume", VolumeSize.read(reader)));
+    found.add(
+        new DiskContentSize("file system or LVM volume", RecordedVolumeSizeReader.read(reader)));
     found.add(new DiskContentSize("last partition", mbrEnd(reader, sectorBytes)));
     for (int block : PartitionTables.LOGICAL_BLOCKS) {
       found.add(

@@ -5,9 +5,9 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.AlignedReader;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockLocator;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.SuperblockRules;
-import io.mirrorctl.core.format.SuperblockSearch;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -82,7 +82,7 @@ public final class DiskReuseDetector {
    */
   private static Optional<String> findArray(AlignedReader reader, Superblock member)
       throws IOException {
-    return SuperblockSearch.everywhere(reader).stream()
+    return SuperblockLocator.everywhere(reader).stream()
         .flatMap(read -> read.examinable().stream())
         .filter(other ->
             !other.setUuid().equals(member.setUuid())

@@ -10,8 +10,8 @@ import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockLocator;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.core.format.SuperblockSearch;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -116,7 +116,7 @@ public final class ExistingDataDetector {
   }
 
   private static Optional<String> findArray(AlignedReader reader) throws IOException {
-    for (SuperblockReadResult read : SuperblockSearch.everywhere(reader)) {
+    for (SuperblockReadResult read : SuperblockLocator.everywhere(reader)) {
       Optional<String> array =
           switch (read) {
             case SuperblockReadResult.Valid(Superblock s) -> Optional.of(describe(s));
@@ -129,7 +129,7 @@ public final class ExistingDataDetector {
         return array;
       }
     }
-    return SuperblockSearch.findOld(reader).isPresent()
+    return SuperblockLocator.findOld(reader).isPresent()
         ? Optional.of("a member of an md array, metadata version 0.90")
         : Optional.empty();
   }

@@ -17,7 +17,7 @@ import java.util.List;
  * the disk joined the array. A partition counts as unused if it has no recognized contents, a file
  * system that is older than the array, or a file system that was created inside the array. Contents
  * without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer.
- * {@link UnrecognizedPartitionData} evaluates unrecognized data.
+ * {@link PartitionDataOwnershipChecker} evaluates unrecognized data.
  *
  * <p>A partition often has the same start and length as the array's data. A file system in such a
  * partition belongs to the array in only two cases. In the first case, the array was updated after
@@ -92,7 +92,7 @@ final class StaleMbrDetector {
       return false;
     }
     List<DiskContentSignature> known = DiskContentSignature.find(partition, _ -> true);
-    long size = known.size() == 1 ? VolumeSize.read(partition) : 0;
+    long size = known.size() == 1 ? RecordedVolumeSizeReader.read(partition) : 0;
     boolean fillsArray = place.start() == member.dataOffset() && fillsArray(size);
     if (fillsArray && size > place.length()) {
       return false; // The file system cannot have been created in this partition.

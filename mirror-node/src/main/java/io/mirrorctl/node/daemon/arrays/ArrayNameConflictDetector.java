@@ -6,8 +6,8 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -72,8 +72,8 @@ final class ArrayNameConflictDetector {
     }
   }
 
-  private static SharedRecords records(ClusterNode node) {
-    return new SharedRecords(node.lockspaces(), "arrays");
+  private static ClusterTextRecordStore records(ClusterNode node) {
+    return new ClusterTextRecordStore(node.lockspaces(), "arrays");
   }
 
   private List<RunningArray> shared() {
@@ -97,7 +97,7 @@ final class ArrayNameConflictDetector {
   }
 
   private void checkConflicts(ClusterNode node) throws IOException {
-    SharedRecords records = records(node);
+    ClusterTextRecordStore records = records(node);
     Incarnation self = node.self();
     if (!watchingIncarnation.equals(Optional.of(self))) {
       var _ =
@@ -116,7 +116,7 @@ final class ArrayNameConflictDetector {
     own.forEach(array -> compare(array, others));
   }
 
-  private void write(SharedRecords records, Incarnation self) throws IOException {
+  private void write(ClusterTextRecordStore records, Incarnation self) throws IOException {
     List<RunningArray> own = shared();
     String name = Integer.toString(self.node());
     String text =
@@ -124,7 +124,7 @@ final class ArrayNameConflictDetector {
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
-    Optional<SharedRecord> before =
+    Optional<ClusterTextRecord> before =
         Await.answer(records.read(name), "reading the record of arrays");
     if (own.isEmpty() && before.isPresent()) {
       var _ =
@@ -138,11 +138,12 @@ final class ArrayNameConflictDetector {
   }
 
   /** Reads the arrays that the given incarnation of a node is running. */
-  private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
+  private static Map<String, UUID> read(ClusterTextRecordStore records, Incarnation of)
+      throws IOException {
     Map<String, UUID> arrays = new HashMap<>();
     String text =
         Await.answer(records.read(Integer.toString(of.node())), "reading the record of arrays")
-            .map(SharedRecord::text)
+            .map(ClusterTextRecord::text)
             .orElse("");
     List<String> lines = text.lines().toList();
     if (!lines.isEmpty() && lines.getFirst().equals(Long.toString(of.number()))) {

@@ -9,14 +9,14 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.DiskScanResult;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
-import io.mirrorctl.node.daemon.ScanResult;
 import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.ScanDecision;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -58,7 +58,7 @@ public final class ArrayScanner {
   private final String node;
   private final ScanConfig config;
   private final DiskCatalog catalog;
-  private final ScanDecision.ScanningNode looker;
+  private final AutoAssemblyDecision.ScanningNode looker;
   private final RunningArrayRegistry arrays;
   private final Env env;
   private final long sinceMillis;
@@ -95,7 +95,7 @@ public final class ArrayScanner {
       String node,
       ScanConfig config,
       DiskCatalog catalog,
-      ScanDecision.ScanningNode looker,
+      AutoAssemblyDecision.ScanningNode looker,
       RunningArrayRegistry arrays,
       Env env) {
     this.node = node;
@@ -122,7 +122,7 @@ public final class ArrayScanner {
     if (wanted.isEmpty()) {
       return;
     }
-    for (ScanResult.Entry array : scan(applyGracePeriod(wanted), unwanted).arrays()) {
+    for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), unwanted).arrays()) {
       reason(array)
           .ifPresent(reason -> {
             LOG.log(
@@ -174,7 +174,7 @@ public final class ArrayScanner {
   }
 
   /** Returns why an array was not started automatically. */
-  private Optional<String> reason(ScanResult.Entry array) {
+  private Optional<String> reason(DiskScanResult.Entry array) {
     boolean waits =
         expectsDisks()
             && config.arrays().stream()
@@ -205,7 +205,7 @@ public final class ArrayScanner {
       if (wanted.isEmpty()) {
         return;
       }
-      for (ScanResult.Entry array : scan(applyGracePeriod(wanted), arrays::hasEnded).arrays()) {
+      for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), arrays::hasEnded).arrays()) {
         settle(array, tried.get(array.name()));
       }
     } catch (IOException e) {
@@ -221,7 +221,7 @@ public final class ArrayScanner {
     }
   }
 
-  private void settle(ScanResult.Entry array, Missing waited)
+  private void settle(DiskScanResult.Entry array, Missing waited)
       throws IOException, InterruptedException {
     Optional<String> why = reason(array);
     if (why.isPresent()) {
@@ -233,7 +233,7 @@ public final class ArrayScanner {
       return;
     }
     missing.remove(array.name(), waited);
-    boolean ours = array.outcome() == ScanResult.Outcome.ASSEMBLED;
+    boolean ours = array.outcome() == DiskScanResult.Outcome.ASSEMBLED;
     if (waited.unwanted && ours && arrays.runs(array.name())) {
       arrays.stop(array.name());
     }
@@ -243,13 +243,13 @@ public final class ArrayScanner {
    * Scans the disks and assembles the configured arrays or, if none is configured, the arrays that
    * are found.
    */
-  public ScanResult scan() throws IOException, InterruptedException {
+  public DiskScanResult scan() throws IOException, InterruptedException {
     if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
           "node %s has no disk locations configured; start it with --config FILE, where the file has a disks: or arrays: entry"
               .formatted(node));
     }
-    ScanResult result = scan(config.arrays(), () -> false);
+    DiskScanResult result = scan(config.arrays(), () -> false);
     result.arrays().stream()
         .filter(array -> array.reason().isEmpty())
         .forEach(array -> missing.remove(array.name()));
@@ -257,29 +257,29 @@ public final class ArrayScanner {
   }
 
   /** Assembles the wanted arrays or, if there are none, all arrays that are found. */
-  private ScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
+  private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
       throws InterruptedException {
     scanning.lockInterruptibly();
     try {
       Map<String, UUID> running = running();
-      DiskSearch.Result look =
+      MemberDiskScanner.Result look =
           catalog.scan(
               wanted.stream()
                   .flatMap(array -> array.uuid().stream())
                   .filter(uuid -> !running.containsValue(uuid))
                   .toList());
-      List<ScanDecision> choices =
+      List<AutoAssemblyDecision> choices =
           wanted.isEmpty()
-              ? ScanDecision.found(look, running, looker)
-              : ScanDecision.configured(wanted, look, running);
-      List<ScanResult.Entry> entries = new ArrayList<>();
-      for (ScanDecision choice : choices) {
+              ? AutoAssemblyDecision.found(look, running, looker)
+              : AutoAssemblyDecision.configured(wanted, look, running);
+      List<DiskScanResult.Entry> entries = new ArrayList<>();
+      for (AutoAssemblyDecision choice : choices) {
         if (unwanted.getAsBoolean()) {
           break;
         }
         entries.add(carryOut(choice));
       }
-      return new ScanResult(look.looked(), entries, look.leftOut());
+      return new DiskScanResult(look.looked(), entries, look.leftOut());
     } finally {
       scanning.unlock();
     }
@@ -289,21 +289,21 @@ public final class ArrayScanner {
     return arrays.all().stream().collect(toMap(RunningArray::name, RunningArray::uuid));
   }
 
-  private ScanResult.Entry carryOut(ScanDecision choice) throws InterruptedException {
+  private DiskScanResult.Entry carryOut(AutoAssemblyDecision choice) throws InterruptedException {
     needOperator.remove(choice.name());
     return switch (choice.verdict()) {
-      case ScanDecision.Verdict.Running _ ->
-          entry(choice.name(), choice.uuid(), ScanResult.Outcome.RUNNING, null);
-      case ScanDecision.Verdict.Missing(String reason) -> {
+      case AutoAssemblyDecision.Verdict.Running _ ->
+          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.RUNNING, null);
+      case AutoAssemblyDecision.Verdict.Missing(String reason) -> {
         needOperator.add(choice.name());
-        yield entry(choice.name(), choice.uuid(), ScanResult.Outcome.FAILED, reason);
+        yield entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
       }
-      case ScanDecision.Verdict.Foreign(String reason) ->
-          entry(choice.name(), choice.uuid(), ScanResult.Outcome.FOREIGN, reason);
-      case ScanDecision.Verdict.Start(NodeRequest.Assemble request) -> {
+      case AutoAssemblyDecision.Verdict.Foreign(String reason) ->
+          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FOREIGN, reason);
+      case AutoAssemblyDecision.Verdict.Start(NodeRequest.Assemble request) -> {
         try {
           UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
-          yield entry(choice.name(), Optional.of(uuid), ScanResult.Outcome.ASSEMBLED, null);
+          yield entry(choice.name(), Optional.of(uuid), DiskScanResult.Outcome.ASSEMBLED, null);
         } catch (IOException e) {
           noteRemedy(choice.name(), e);
           String reason = Strings.nullToEmpty(e.getMessage());
@@ -321,8 +321,8 @@ public final class ArrayScanner {
    * Tries a degraded start of an array that the node is waiting for, after the normal start has
    * failed for the given reason.
    */
-  private ScanResult.Entry startDegraded(
-      ScanDecision choice, NodeRequest.Assemble request, String reason) {
+  private DiskScanResult.Entry startDegraded(
+      AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {
     String name = choice.name();
     Optional<UUID> uuid = choice.uuid().or(() -> lastUuid(name));
     Missing waited = missing.get(name);
@@ -332,12 +332,15 @@ public final class ArrayScanner {
               && !request.run()
               && arrays.startDegraded(
                   request, uuid.get(), choice.uuid(), sinceMillis, () -> waited.unwanted)
-          ? entry(name, uuid, ScanResult.Outcome.ASSEMBLED, null)
-          : entry(name, choice.uuid(), ScanResult.Outcome.FAILED, reason);
+          ? entry(name, uuid, DiskScanResult.Outcome.ASSEMBLED, null)
+          : entry(name, choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
     } catch (IOException e) {
       noteRemedy(name, e);
       return entry(
-          name, choice.uuid(), ScanResult.Outcome.FAILED, DegradedStartPolicy.explain(reason, e));
+          name,
+          choice.uuid(),
+          DiskScanResult.Outcome.FAILED,
+          DegradedStartPolicy.explain(reason, e));
     }
   }
 
@@ -352,9 +355,9 @@ public final class ArrayScanner {
     return catalog.last().of(name).map(LastKnownDisks.Last::array);
   }
 
-  private static ScanResult.Entry entry(
-      String name, Optional<UUID> uuid, ScanResult.Outcome outcome, String reason) {
-    return new ScanResult.Entry(
+  private static DiskScanResult.Entry entry(
+      String name, Optional<UUID> uuid, DiskScanResult.Outcome outcome, String reason) {
+    return new DiskScanResult.Entry(
         name, uuid.map(MdUuid::format), outcome, Optional.ofNullable(reason));
   }
 

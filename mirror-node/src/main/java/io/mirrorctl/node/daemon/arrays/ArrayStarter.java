@@ -20,8 +20,8 @@ import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
-import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
@@ -50,7 +50,7 @@ public final class ArrayStarter {
   private final Duration diskTimeout;
   private final DiskOpener disks;
   private final Optional<ClusterMembership> membership;
-  private final AnnouncedDiskLocator announcements;
+  private final PeerAddedDiskLocator announcements;
   private final DegradedStartPolicy degraded;
   private final Env env;
 
@@ -74,7 +74,7 @@ public final class ArrayStarter {
       Duration diskTimeout,
       DiskOpener disks,
       Optional<ClusterMembership> membership,
-      AnnouncedDiskLocator announcements,
+      PeerAddedDiskLocator announcements,
       DegradedStartPolicy degraded,
       Env env) {
     this.degraded = degraded;
@@ -125,8 +125,8 @@ public final class ArrayStarter {
   /** Returns the disks that are excluded from the start of an array, each with the reason. */
   private static List<String> excludedDisks(List<String> notices) {
     return notices.stream()
-        .filter(notice -> notice.startsWith(DiskSelection.LEFT_OUT))
-        .map(notice -> notice.substring(DiskSelection.LEFT_OUT.length()))
+        .filter(notice -> notice.startsWith(AssemblyDiskSelector.LEFT_OUT))
+        .map(notice -> notice.substring(AssemblyDiskSelector.LEFT_OUT.length()))
         .toList();
   }
 
@@ -170,8 +170,8 @@ public final class ArrayStarter {
         for (BlockDevice device : open.devices()) {
           DiskOpener.superblock(device).ifPresent(opened::add);
         }
-        DiskSelection.refuseNewer(left.getValue(), own, opened);
-        notices.add(DiskSelection.LEFT_OUT + left.getValue().getMessage());
+        AssemblyDiskSelector.refuseNewer(left.getValue(), own, opened);
+        notices.add(AssemblyDiskSelector.LEFT_OUT + left.getValue().getMessage());
       }
       return open.devices();
     } catch (IOException e) {
@@ -205,7 +205,7 @@ public final class ArrayStarter {
         announced ->
             announcements.find(
                 announced, // The node that is adding the disk has already checked the disk server
-                           // named in its announcement.
+                // named in its announcement.
                 disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
         new ClusterNode.Start(degraded.witness(), mode == DegradedStartMode.PROVEN_DEGRADED));
   }

@@ -2,13 +2,13 @@ package io.mirrorctl.node.daemon.arrays;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
-import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -35,15 +35,15 @@ public final class AutomaticReAddStarter {
   private final NodeConfig config;
   private final RunningArrayRegistry arrays;
   private final DiskOpener disks;
-  private final DiskSearch search;
+  private final MemberDiskScanner search;
   private final Env env;
-  private final Map<UUID, FailureStore> memoryStores = new ConcurrentHashMap<>();
+  private final Map<UUID, DiskFailureRecordStore> memoryStores = new ConcurrentHashMap<>();
 
   public AutomaticReAddStarter(
       NodeConfig config,
       RunningArrayRegistry arrays,
       DiskOpener disks,
-      DiskSearch search,
+      MemberDiskScanner search,
       Env env) {
     this.config = config;
     this.arrays = arrays;
@@ -55,13 +55,13 @@ public final class AutomaticReAddStarter {
   /** Starts the automatic re-add for an array that has just been assembled. */
   public void watch(RunningArray array) {
     if (!array.mirror().isReadOnly()) {
-      FailureStore store =
+      DiskFailureRecordStore store =
           array.shared().map(ClusterArray::failureStore).orElseGet(() -> localStore(array.uuid()));
       array.mirror().reAdd().start(store, new Locator(array), config.autoReAdd());
     }
   }
 
-  private FailureStore localStore(UUID array) {
+  private DiskFailureRecordStore localStore(UUID array) {
     Optional<Path> file =
         config
             .scan()
@@ -69,8 +69,8 @@ public final class AutomaticReAddStarter {
             .map(last ->
                 last.resolveSibling(last.getFileName() + ".failures").resolve(array.toString()));
     return file.isPresent()
-        ? new FileFailureStore(file)
-        : memoryStores.computeIfAbsent(array, _ -> new FileFailureStore(file));
+        ? new DiskFailureFileStore(file)
+        : memoryStores.computeIfAbsent(array, _ -> new DiskFailureFileStore(file));
   }
 
   private final class Locator implements DiskLocator {

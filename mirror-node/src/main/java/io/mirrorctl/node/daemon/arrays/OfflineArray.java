@@ -32,7 +32,7 @@ public record OfflineArray(
   static OfflineArray of(RunningArray array, String reason, boolean pathLost, long nowMillis) {
     return new OfflineArray(
         array.reassembly(),
-        ArrayReports.summary(array, List.of(), Optional.empty()),
+        ArrayStatusReportBuilder.summary(array, List.of(), Optional.empty()),
         reason,
         array.shared().isPresent(),
         pathLost,

@@ -3,11 +3,11 @@ package io.mirrorctl.node.daemon.arrays;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.node.daemon.disks.DeviceNames;
-import io.mirrorctl.node.daemon.disks.DiskSelection;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
+import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.lang.System.Logger.Level;
@@ -33,7 +33,7 @@ public final class RestartStateRecorder {
   /** The maximum time that the node's shutdown waits for the file system. */
   private static final long SHUTDOWN_TIMEOUT_SECONDS = 10;
 
-  private final StartupArrays startup;
+  private final StartupAssemblyList startup;
   private final LastKnownDisks last;
   private final EventFeed events;
   private final Env env;
@@ -48,7 +48,7 @@ public final class RestartStateRecorder {
   private final Phaser pendingWrites = new Phaser(1);
 
   public RestartStateRecorder(
-      StartupArrays startup, LastKnownDisks last, EventFeed events, Env env) {
+      StartupAssemblyList startup, LastKnownDisks last, EventFeed events, Env env) {
     this.startup = startup;
     this.last = last;
     this.events = events;
@@ -103,16 +103,16 @@ public final class RestartStateRecorder {
    * even across a restart of the node. For a shared array, the cluster records that host, and this
    * node's own record is invalidated.
    */
-  public AttachLock attachLock(RunningArray array) {
+  public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {
-      if (!last.claim(array.uuid()).equals(AttachLock.Claim.ELSEWHERE)) {
+      if (!last.claim(array.uuid()).equals(ExclusiveClientAttachLock.Claim.ELSEWHERE)) {
         recordDisks(array);
-        last.replace(array.uuid(), AttachLock.Claim.ELSEWHERE);
+        last.replace(array.uuid(), ExclusiveClientAttachLock.Claim.ELSEWHERE);
         last.save();
       }
-      return new SharedAttachLock(array.shared().get().lockspace(), env);
+      return new ClusterWideAttachmentLock(array.shared().get().lockspace(), env);
     }
-    return AttachLock.ofThisProcess(
+    return ExclusiveClientAttachLock.ofThisProcess(
         last.claim(array.uuid()),
         claim -> {
           if (claim.wasReleased()) {
@@ -128,7 +128,7 @@ public final class RestartStateRecorder {
   }
 
   private void recordDisks(RunningArray array) {
-    if (!DiskSelection.isInspection(array.request())) {
+    if (!AssemblyDiskSelector.isInspection(array.request())) {
       last.keep(
           array.name(), new LastKnownDisks.Last(array.uuid(), names(array), array.inSyncDevices()));
     } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
@@ -146,9 +146,13 @@ public final class RestartStateRecorder {
    */
   private static ImmutableList<String> names(RunningArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
-    array.usedDisks().stream().map(DeviceNames.HOST::best).forEach(names::add);
-    array.usedDisks().stream().map(DeviceNames.HOST::currentName).forEach(names::add);
-    array.request().disks().stream().filter(DeviceNames.HOST::isKernelAssigned).forEach(names::add);
+    array.usedDisks().stream().map(PersistentDeviceNameResolver.HOST::best).forEach(names::add);
+    array.usedDisks().stream()
+        .map(PersistentDeviceNameResolver.HOST::currentName)
+        .forEach(names::add);
+    array.request().disks().stream()
+        .filter(PersistentDeviceNameResolver.HOST::isKernelAssigned)
+        .forEach(names::add);
     return ImmutableList.copyOf(names);
   }
 

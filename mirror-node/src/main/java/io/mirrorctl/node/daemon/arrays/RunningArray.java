@@ -12,13 +12,13 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.DiskPatterns;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
-import io.mirrorctl.node.daemon.disks.DiskSelection;
+import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
+import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
@@ -87,7 +87,7 @@ public final class RunningArray {
     this.wasDegraded = status().degraded();
     shared()
         .ifPresent(array -> {
-          Background.onSuccess(array.lost(), _ -> lost = true);
+          BackgroundTasks.onSuccess(array.lost(), _ -> lost = true);
         });
   }
 
@@ -121,8 +121,9 @@ public final class RunningArray {
   /**
    * Returns whether this disk was among those requested or searched when the array was assembled.
    */
-  boolean wasMeantToInclude(String disk, DiskSearch search) {
-    return DiskPatterns.isAmong(disk, request.disks()) || (foundByUuid && search.covers(disk));
+  boolean wasMeantToInclude(String disk, MemberDiskScanner search) {
+    return DiskSearchPatterns.isAmong(disk, request.disks())
+        || (foundByUuid && search.covers(disk));
   }
 
   /**
@@ -168,7 +169,7 @@ public final class RunningArray {
     boolean isMended = wasDegraded && !status().degraded();
     return Stream.concat(
             notices.stream()
-                .filter(notice -> !isMended || !notice.startsWith(DiskSelection.LEFT_OUT)),
+                .filter(notice -> !isMended || !notice.startsWith(AssemblyDiskSelector.LEFT_OUT)),
             mirror.array().notices().stream())
         .toList();
   }

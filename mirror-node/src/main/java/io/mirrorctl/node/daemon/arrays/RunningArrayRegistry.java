@@ -6,7 +6,7 @@ import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
@@ -16,8 +16,8 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
-import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -286,7 +286,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
             .filter(one -> !one.hasSameNameOnDisk())
             .map(RunningArray::name)
             .collect(toSet());
-    DiskSelection chosen = catalog.decide(now, wanted, renamed);
+    AssemblyDiskSelector chosen = catalog.decide(now, wanted, renamed);
     if (!now.readOnly()) {
       for (String disk : chosen.disks()) {
         checkNotRunning(disk);
@@ -309,7 +309,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     array
         .shared()
         .ifPresent(shared -> {
-          Background.onSuccess(shared.lost(), why -> env.ioWhenPossible(() -> lost(array, why)));
+          BackgroundTasks.onSuccess(
+              shared.lost(), why -> env.ioWhenPossible(() -> lost(array, why)));
           namesakes.ifPresent(ArrayNameConflictDetector::changed);
         });
     return array;
@@ -632,7 +633,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     away.put(gone.name(), gone);
     running.remove(array.name());
     if (pathLost) { // If no path was lost, the node is out of its cluster and cannot publish its
-                    // list of arrays.
+      // list of arrays.
       namesakes.ifPresent(ArrayNameConflictDetector::changed);
     }
     return gone.reassembly();

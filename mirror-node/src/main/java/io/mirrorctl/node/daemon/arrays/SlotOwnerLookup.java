@@ -70,14 +70,14 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
 
   private static Optional<SyncState> sync(
       RunningArray array, Await.Task<Optional<SyncState>> elsewhere) {
-    Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
+    Optional<SyncState> own = ArrayStatusReportBuilder.sync(array.status(), array.sync());
     try {
-      if (own.isPresent() && !ArrayReports.computesChecksums(own.get())) {
+      if (own.isPresent() && !ArrayStatusReportBuilder.computesChecksums(own.get())) {
         return own;
       }
       return elsewhere
           .run()
-          .filter(other -> own.isEmpty() || !ArrayReports.computesChecksums(other))
+          .filter(other -> own.isEmpty() || !ArrayStatusReportBuilder.computesChecksums(other))
           .or(() -> own);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "{0}", e.getMessage());
@@ -102,7 +102,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
     return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
         .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
         .map(copier ->
-            ArrayReports.syncElsewhere(
+            ArrayStatusReportBuilder.syncElsewhere(
                 array.status(), copier.work(), nameOf(array, copier.slot())));
   }
 
@@ -113,7 +113,9 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
    */
   public boolean areOthersIdle(RunningArray array) {
     try {
-      return syncElsewhere(array).filter(sync -> !ArrayReports.computesChecksums(sync)).isEmpty()
+      return syncElsewhere(array)
+              .filter(sync -> !ArrayStatusReportBuilder.computesChecksums(sync))
+              .isEmpty()
           && array.shared().stream()
               .flatMap(shared -> shared.lockspace().view().slots().stream())
               .noneMatch(SlotState.NeedsTakeover.class::isInstance);

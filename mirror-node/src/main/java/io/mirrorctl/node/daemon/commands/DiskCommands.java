@@ -12,7 +12,7 @@ import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
@@ -34,14 +34,14 @@ final class DiskCommands {
   private final IscsiFrontEnd iscsi;
   private final OfflineArrayReconfigurer atStop;
   private final ChecksumSettingCommands checksums;
-  private final AnnouncedDiskLocator announcements;
+  private final PeerAddedDiskLocator announcements;
   private final Env env;
 
   DiskCommands(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
       IscsiFrontEnd iscsi,
-      AnnouncedDiskLocator announcements,
+      PeerAddedDiskLocator announcements,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;

@@ -8,8 +8,8 @@ import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.StopReport;
-import io.mirrorctl.node.daemon.StopReport.Reason;
+import io.mirrorctl.node.daemon.HostShutdownReadiness;
+import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
@@ -46,7 +46,7 @@ final class OkToStopCheck {
   }
 
   /** Checks the given arrays, which include those that the node is still trying to start. */
-  StopReport run(List<ArraySummary> summaries) throws IOException {
+  HostShutdownReadiness run(List<ArraySummary> summaries) throws IOException {
     List<Reason> reasons = new ArrayList<>();
     List<String> notes = new ArrayList<>();
     Optional<ClusterMembership> cluster = slots.membership();
@@ -73,7 +73,7 @@ final class OkToStopCheck {
         checkNodes(array.get()).ifPresent(reasons::add);
       }
     }
-    return new StopReport(reasons, notes);
+    return new HostShutdownReadiness(reasons, notes);
   }
 
   private static Optional<Reason> checkMembership(ClusterMembers members) {
@@ -89,7 +89,7 @@ final class OkToStopCheck {
   }
 
   private static Optional<Reason> checkZooKeeper(Map<String, Boolean> servers) {
-    if (HostStopImpact.OF_THIS_HOST.leavesMajority(servers)) {
+    if (HostShutdownImpactAnalysis.OF_THIS_HOST.leavesMajority(servers)) {
       return Optional.empty();
     }
     List<String> down = servers.keySet().stream().filter(server -> !servers.get(server)).toList();
@@ -121,7 +121,7 @@ final class OkToStopCheck {
             .filter(member -> available.contains(member.disk()) && responds(array, member))
             .map(MemberStatus::disk)
             .toList();
-    if (HostStopImpact.OF_THIS_HOST.leavesCopy(
+    if (HostShutdownImpactAnalysis.OF_THIS_HOST.leavesCopy(
         members.stream().map(MemberStatus::disk).toList(), current)) {
       return Optional.empty();
     }

@@ -9,8 +9,8 @@ import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
-import io.mirrorctl.node.daemon.disks.DeviceNames;
-import io.mirrorctl.node.daemon.disks.DiskPatterns;
+import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.util.ArrayList;
@@ -65,8 +65,9 @@ record RunningConfig(
   }
 
   private static String persistentPattern(String pattern) {
-    return DeviceNames.HOST.isKernelAssigned(pattern) && !DiskPatterns.hasWildcard(pattern)
-        ? DeviceNames.HOST.pattern(pattern)
+    return PersistentDeviceNameResolver.HOST.isKernelAssigned(pattern)
+            && !DiskSearchPatterns.hasWildcard(pattern)
+        ? PersistentDeviceNameResolver.HOST.pattern(pattern)
         : pattern;
   }
 
@@ -82,7 +83,8 @@ record RunningConfig(
     for (RunningArray array : arrays.all()) {
       // In a configuration file, a UUID identifies only one array.
       if (arrays.find(array.uuid()).count() > 1) {
-        List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
+        List<String> disks =
+            array.usedDisks().stream().map(PersistentDeviceNameResolver.HOST::best).toList();
         all.add(wanted(array.request(), disks, Optional.empty()));
       } else {
         addMissingPatterns(array.usedDisks(), places);
@@ -119,10 +121,10 @@ record RunningConfig(
    * already cover them.
    */
   private static void addMissingPatterns(List<String> disks, Set<String> places) {
-    List<String> covered = DiskPatterns.expand(List.copyOf(places));
+    List<String> covered = DiskSearchPatterns.expand(List.copyOf(places));
     disks.stream()
-        .filter(disk -> !DiskPatterns.isAmong(disk, covered))
-        .map(DeviceNames.HOST::pattern)
+        .filter(disk -> !DiskSearchPatterns.isAmong(disk, covered))
+        .map(PersistentDeviceNameResolver.HOST::pattern)
         .forEach(places::add);
   }
 

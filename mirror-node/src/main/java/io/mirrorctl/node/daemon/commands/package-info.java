@@ -1,6 +1,6 @@
 /**
- * The execution of the requests that commands send to a node. {@link NodeService} has one case for
- * each request.
+ * The execution of the requests that commands send to a node. {@link NodeRequestDispatcher} has one
+ * case for each request.
  *
  * <p>Not API: may change in any release.
  */

@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -68,7 +68,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
     NodeReply reply;
     try {
       Object done = service.serve(readRequest(), this);
-      reply = new NodeReply.Done(ControlJson.MAPPER.valueToTree(done));
+      reply = new NodeReply.Done(ControlSocketJsonSettings.MAPPER.valueToTree(done));
     } catch (JacksonException e) {
       reply = new NodeReply.Failed(badRequest(e), ExitCode.USAGE.code());
     } catch (ClientGone e) {
@@ -94,7 +94,8 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   private NodeRequest<?> readRequest() throws IOException {
-    NodeRequest<?> request = ControlJson.MAPPER.readValue(readLine(), NodeRequest.class);
+    NodeRequest<?> request =
+        ControlSocketJsonSettings.MAPPER.readValue(readLine(), NodeRequest.class);
     if (request == null) {
       throw new CommandException(ExitCode.USAGE, "a request must be an object, not null");
     }
@@ -102,7 +103,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   private String readLine() throws IOException {
-    ByteBuffer line = ByteBuffer.allocate(ControlJson.MAX_REQUEST_BYTES);
+    ByteBuffer line = ByteBuffer.allocate(ControlSocketJsonSettings.MAX_REQUEST_BYTES);
     ScheduledFuture<?> guard = startStallTimer();
     try {
       int end = -1;
@@ -110,7 +111,8 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
         int from = line.position();
         if (!line.hasRemaining()) {
           throw new IOException(
-              "a request is longer than %d bytes".formatted(ControlJson.MAX_REQUEST_BYTES));
+              "a request is longer than %d bytes"
+                  .formatted(ControlSocketJsonSettings.MAX_REQUEST_BYTES));
         }
         if (client.read(line) < 0) {
           throw new IOException("a client disconnected before sending a complete request");
@@ -134,7 +136,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   @Override
   public void progress(Object value) throws IOException {
-    send(new NodeReply.Progress(ControlJson.MAPPER.valueToTree(value)));
+    send(new NodeReply.Progress(ControlSocketJsonSettings.MAPPER.valueToTree(value)));
   }
 
   @Override
@@ -143,7 +145,9 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   private void send(NodeReply reply) throws IOException {
-    write(ByteBuffer.wrap((ControlJson.MAPPER.writeValueAsString(reply) + "\n").getBytes(UTF_8)));
+    write(
+        ByteBuffer.wrap(
+            (ControlSocketJsonSettings.MAPPER.writeValueAsString(reply) + "\n").getBytes(UTF_8)));
   }
 
   private void write(ByteBuffer bytes) throws ClientGone {

@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -84,11 +84,11 @@ public final class NodeClient {
         if (line.isEmpty()) {
           continue;
         }
-        switch (ControlJson.MAPPER.readValue(line, NodeReply.class)) {
+        switch (ControlSocketJsonSettings.MAPPER.readValue(line, NodeReply.class)) {
           case NodeReply.Progress p ->
-              progress.heard(ControlJson.MAPPER.treeToValue(p.value(), progressType));
+              progress.heard(ControlSocketJsonSettings.MAPPER.treeToValue(p.value(), progressType));
           case NodeReply.Done done -> {
-            return ControlJson.MAPPER.treeToValue(done.value(), answerTo(asked));
+            return ControlSocketJsonSettings.MAPPER.treeToValue(done.value(), answerTo(asked));
           }
           case NodeReply.Failed failed -> throw failed(failed);
         }
@@ -117,7 +117,7 @@ public final class NodeClient {
   }
 
   private static JavaType answerTo(NodeRequest<?> request) {
-    return ControlJson.MAPPER.constructType(request.getClass())
+    return ControlSocketJsonSettings.MAPPER.constructType(request.getClass())
         .findTypeParameters(NodeRequest.class)[0];
   }
 
@@ -150,8 +150,9 @@ public final class NodeClient {
   }
 
   private static byte[] line(NodeRequest<?> request) throws CommandException {
-    byte[] line = (ControlJson.MAPPER.writeValueAsString(request) + "\n").getBytes(UTF_8);
-    if (line.length > ControlJson.MAX_REQUEST_BYTES) {
+    byte[] line =
+        (ControlSocketJsonSettings.MAPPER.writeValueAsString(request) + "\n").getBytes(UTF_8);
+    if (line.length > ControlSocketJsonSettings.MAX_REQUEST_BYTES) {
       throw new CommandException(ExitCode.USAGE, "the list of disk names is too long");
     }
     return line;

@@ -6,7 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -20,12 +20,15 @@ import java.util.stream.Stream;
  * A catalog of the locations in which a node searches for the disks of its arrays, together with
  * the node's records of those disks. The catalog never writes.
  *
- * <p>Threading: any thread. Blocks as {@link DiskSearch} does.
+ * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
  * @param devices lists the block devices of the host
  */
 public record DiskCatalog(
-    DiskSearch search, StartupArrays startup, LastKnownDisks last, Supplier<List<String>> devices) {
+    MemberDiskScanner search,
+    StartupAssemblyList startup,
+    LastKnownDisks last,
+    Supplier<List<String>> devices) {
 
   /**
    * Probes the disks and selects those from which an array is started.
@@ -33,13 +36,13 @@ public record DiskCatalog(
    * @param wanted the UUID of the array, if it is known
    * @param renamed the arrays that the node runs under a name that differs from the one in their
    *     superblocks
-   * @throws ArrayException as described for {@link DiskSelection#of}
+   * @throws ArrayException as described for {@link AssemblyDiskSelector#of}
    */
-  public DiskSelection decide(
+  public AssemblyDiskSelector decide(
       NodeRequest.Assemble request, Optional<UUID> wanted, Set<String> renamed)
       throws ArrayException {
     try {
-      return DiskSelection.of(request, wanted, survey(request, renamed));
+      return AssemblyDiskSelector.of(request, wanted, survey(request, renamed));
     } catch (ArrayException e) {
       throw e.about(request.array());
     }
@@ -53,8 +56,8 @@ public record DiskCatalog(
    * Scans the configured disks. If a wanted array is not on the configured disks, also scans the
    * host's block devices.
    */
-  public DiskSearch.Result scan(List<UUID> wanted) {
-    DiskSearch.Result configured = search.probe();
+  public MemberDiskScanner.Result scan(List<UUID> wanted) {
+    MemberDiskScanner.Result configured = search.probe();
     List<UUID> unseen = wanted.stream().filter(array -> !configured.has(array)).toList();
     ScannedDiskSet host = unseen.isEmpty() ? ScannedDiskSet.NONE : members(devices.get());
     return configured.with(
@@ -109,7 +112,7 @@ public record DiskCatalog(
     }
 
     /** Returns the members on the disks from which the node is configured to start an array. */
-    ScannedDiskSet at(StartupArrays.Entry entry) {
+    ScannedDiskSet at(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }
 
@@ -119,13 +122,13 @@ public record DiskCatalog(
      * candidates are the disks that the node is configured to scan.
      */
     List<String> unusable(UUID array) {
-      List<String> had = unusable(DeviceNames.HOST.persistent(noted(array)));
+      List<String> had = unusable(PersistentDeviceNameResolver.HOST.persistent(noted(array)));
       return had.isEmpty() ? unusable(search.disks()) : had;
     }
 
     private List<String> unusable(List<String> disks) {
       return known.get().entrySet().stream()
-          .filter(seen -> DiskPatterns.isAmong(seen.getKey(), disks))
+          .filter(seen -> DiskSearchPatterns.isAmong(seen.getKey(), disks))
           .map(Map.Entry::getValue)
           .filter(ProbeResult.Excluded.class::isInstance)
           .map(ProbeResult::whyNot)
@@ -142,7 +145,7 @@ public record DiskCatalog(
       return last.disksOf(array);
     }
 
-    StartupArrays startup() {
+    StartupAssemblyList startup() {
       return startup;
     }
 
@@ -156,7 +159,7 @@ public record DiskCatalog(
 
     private Map<String, ProbeResult> readKnown() {
       List<String> disks =
-          DiskPatterns.distinct(
+          DiskSearchPatterns.distinct(
               Stream.of(startup.disks(), last.all(), search.disks())
                   .flatMap(List::stream)
                   .toList());
@@ -167,8 +170,8 @@ public record DiskCatalog(
 
     private ScannedDiskSet readBeside() {
       return members(
-          DiskPatterns.distinct(
-              names.stream().flatMap(disk -> DiskPatterns.siblings(disk).stream()).toList()));
+          DiskSearchPatterns.distinct(
+              names.stream().flatMap(disk -> DiskSearchPatterns.siblings(disk).stream()).toList()));
     }
   }
 }

@@ -6,7 +6,7 @@ import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
-import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
@@ -98,7 +98,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private static Optional<String> read(Path file) {
     try {
       return Optional.of(SizeLimitedFileIo.readText(file))
-          .filter(text -> text.length() < SharedRecords.MAX_BYTES / 4);
+          .filter(text -> text.length() < ClusterTextRecordStore.MAX_BYTES / 4);
     } catch (IOException missingOrDamaged) {
       return Optional.empty();
     }

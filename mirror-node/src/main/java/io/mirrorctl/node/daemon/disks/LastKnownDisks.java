@@ -4,8 +4,8 @@ import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.PreallocatedFile;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
@@ -47,7 +47,7 @@ public final class LastKnownDisks {
   private final Map<String, Last> arrays = new LinkedHashMap<>();
 
   /** The hosts that last had the arrays attached, by array UUID. */
-  private final Map<UUID, AttachLock.Claim> claims = new ConcurrentHashMap<>();
+  private final Map<UUID, ExclusiveClientAttachLock.Claim> claims = new ConcurrentHashMap<>();
 
   /**
    * The last known state of an array.
@@ -60,7 +60,7 @@ public final class LastKnownDisks {
   public record Last(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
     /** Returns the disks for display, under names that survive a reboot if there are any. */
     List<String> shown() {
-      return DeviceNames.HOST.persistent(disks);
+      return PersistentDeviceNameResolver.HOST.persistent(disks);
     }
   }
 
@@ -70,7 +70,7 @@ public final class LastKnownDisks {
       String uuid,
       List<String> disks,
       @Nullable List<UUID> holders,
-      AttachLock.@Nullable Claim attached) {}
+      ExclusiveClientAttachLock.@Nullable Claim attached) {}
 
   private record Content(List<Entry> arrays) {}
 
@@ -90,7 +90,9 @@ public final class LastKnownDisks {
         throw new IOException("the file is too long");
       }
       for (Entry entry :
-          ControlJson.MAPPER.readValue(Files.readAllBytes(from), Content.class).arrays()) {
+          ControlSocketJsonSettings.MAPPER
+              .readValue(Files.readAllBytes(from), Content.class)
+              .arrays()) {
         arrays.put(
             entry.name(),
             new Last(
@@ -150,15 +152,15 @@ public final class LastKnownDisks {
   }
 
   /** Returns the host that last had an array attached, as far as is known. */
-  public AttachLock.Claim claim(UUID array) {
-    return claims.getOrDefault(array, AttachLock.Claim.NONE);
+  public ExclusiveClientAttachLock.Claim claim(UUID array) {
+    return claims.getOrDefault(array, ExclusiveClientAttachLock.Claim.NONE);
   }
 
   /**
    * Replaces an array's attachment claim in memory, when the old claim is no longer valid. The
    * caller must {@linkplain #save save} the change.
    */
-  public void replace(UUID array, AttachLock.Claim now) {
+  public void replace(UUID array, ExclusiveClientAttachLock.Claim now) {
     claims.put(array, now);
   }
 
@@ -166,8 +168,8 @@ public final class LastKnownDisks {
    * Records which host has an array attached now. This method blocks, and returns false if the file
    * cannot be written.
    */
-  public synchronized boolean claimed(UUID array, AttachLock.Claim now) {
-    AttachLock.Claim before = claim(array);
+  public synchronized boolean claimed(UUID array, ExclusiveClientAttachLock.Claim now) {
+    ExclusiveClientAttachLock.Claim before = claim(array);
     claims.put(array, now);
     boolean saved = save();
     if (!saved) {
@@ -196,7 +198,7 @@ public final class LastKnownDisks {
                 .toList());
     try {
       Files.createDirectories(to.getParent());
-      new PreallocatedFile(to).replace(ControlJson.MAPPER.writeValueAsBytes(content));
+      new PreallocatedFile(to).replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
       return true;
     } catch (IOException e) {
       LOG.log(

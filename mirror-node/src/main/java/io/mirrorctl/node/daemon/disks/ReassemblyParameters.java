@@ -42,16 +42,16 @@ public record ReassemblyParameters(
    * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
    *     disk cannot be read
    */
-  public NodeRequest.Assemble now(DiskSearch search) throws IOException {
+  public NodeRequest.Assemble now(MemberDiskScanner search) throws IOException {
     Map<UUID, String> there = new LinkedHashMap<>();
     List<String> missed = new ArrayList<>();
-    Iterator<DiskSearch.ProbeResult> sights = search.probeNamed(request.disks()).iterator();
+    Iterator<MemberDiskScanner.ProbeResult> sights = search.probeNamed(request.disks()).iterator();
     for (String disk : request.disks()) {
       switch (sights.next()) {
-        case DiskSearch.ProbeResult.Excluded(String why) when spares.contains(disk) ->
+        case MemberDiskScanner.ProbeResult.Excluded(String why) when spares.contains(disk) ->
             throw new IOException(why);
-        case DiskSearch.ProbeResult.Excluded(String why) -> missed.add(why);
-        case DiskSearch.ProbeResult.Member(var found, boolean hasCorruptLog)
+        case MemberDiskScanner.ProbeResult.Excluded(String why) -> missed.add(why);
+        case MemberDiskScanner.ProbeResult.Member(var found, boolean hasCorruptLog)
             when found.array().equals(array) && !hasCorruptLog ->
             there.putIfAbsent(found.device(), disk);
         default -> {} // The disk is no longer a member of this array.

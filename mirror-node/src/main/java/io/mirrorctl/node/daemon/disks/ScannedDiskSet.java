@@ -7,8 +7,8 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.node.daemon.disks.DiskSearch.FoundMember;
-import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner.FoundMember;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
@@ -47,7 +47,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
     Map<String, FoundMember> disks = new TreeMap<>();
     Stream.of(places)
         .flatMap(place -> place.ofArray(array).stream())
-        .forEach(member -> disks.putIfAbsent(DeviceNames.HOST.currentName(member.disk()), member));
+        .forEach(member ->
+            disks.putIfAbsent(
+                PersistentDeviceNameResolver.HOST.currentName(member.disk()), member));
     return of(disks.values().stream());
   }
 
@@ -107,7 +109,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   String asCommandArguments() {
     return stream()
         .map(FoundMember::disk)
-        .map(DeviceNames.HOST::best)
+        .map(PersistentDeviceNameResolver.HOST::best)
         .map(ShellQuoter::of)
         .collect(joining(" "));
   }
@@ -223,7 +225,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * @param noted the names of the array's disks when it was last in use on this node
    */
   ScannedDiskSet originals(List<String> noted) {
-    ScannedDiskSet whole = filter(twin -> !DeviceNames.HOST.hasHolders(twin.disk()));
+    ScannedDiskSet whole =
+        filter(twin -> !PersistentDeviceNameResolver.HOST.hasHolders(twin.disk()));
     ScannedDiskSet known = whole.filter(twin -> hasPersistentName(twin, noted));
     return known.list.size() == 1 ? known : whole.isEmpty() ? this : whole;
   }
@@ -250,7 +253,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    */
   private static boolean hasPersistentName(FoundMember found, List<String> noted) {
     return found.isAt(
-        noted.stream().filter(name -> !DeviceNames.HOST.isKernelAssigned(name)).toList());
+        noted.stream()
+            .filter(name -> !PersistentDeviceNameResolver.HOST.isKernelAssigned(name))
+            .toList());
   }
 
   /**
@@ -265,11 +270,12 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    */
   ScannedDiskSet provenAmong(ScannedDiskSet host, List<String> noted) {
     ScannedDiskSet others =
-        host.filter(found -> !DeviceNames.HOST.hasHolders(found.disk()) && !found.isAt(names()));
+        host.filter(found ->
+            !PersistentDeviceNameResolver.HOST.hasHolders(found.disk()) && !found.isAt(names()));
     ScannedDiskSet all = plus(others);
     // If any disk of the array had a link in /dev/disk, accept only disks that are found through
     // the recorded links.
-    List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
+    List<String> links = noted.stream().filter(PersistentDeviceNameResolver.HOST::isLink).toList();
     ScannedDiskSet proven =
         others
             .filter(all::isUnique)

@@ -1,12 +1,13 @@
 /**
  * Determines which disks belong to an array.
  *
- * <p>{@link DiskOpener} opens a disk by its name, and {@link DiskSearch} reads what is on the
- * disks. {@link DiskCatalog} knows where to search, from the configuration ({@link StartupArrays})
- * and from the node's own record ({@link LastKnownDisks}). From the result of one search, {@link
- * DiskSelection} chooses the disks of an array or refuses to assemble it. Two classes can produce
- * the request for {@link DiskSelection}: {@link ScanDecision} for the arrays of a scan, and {@link
- * ReassemblyParameters} for an array that is reassembled automatically.
+ * <p>{@link DiskOpener} opens a disk by its name, and {@link MemberDiskScanner} reads what is on
+ * the disks. {@link DiskCatalog} knows where to search, from the configuration ({@link
+ * StartupAssemblyList}) and from the node's own record ({@link LastKnownDisks}). From the result of
+ * one search, {@link AssemblyDiskSelector} chooses the disks of an array or refuses to assemble it.
+ * Two classes can produce the request for {@link AssemblyDiskSelector}: {@link
+ * AutoAssemblyDecision} for the arrays of a scan, and {@link ReassemblyParameters} for an array
+ * that is reassembled automatically.
  *
  * <p>Not API: may change in any release.
  */

@@ -60,8 +60,8 @@ record ClusterCheck(
     unresponsivePeers().map(this::takeover).forEach(out);
     cluster
         .hold()
-        .filter(
-            hold -> hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayCheck.STALL_MILLIS)
+        .filter(hold ->
+            hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayHealthChecker.STALL_MILLIS)
         .map(hold ->
             new HealthFinding(
                     ProblemCode.IO_STALLED,
@@ -142,7 +142,9 @@ record ClusterCheck(
     return cluster.peers().stream()
         .filter(peer ->
             peer.waiting().isPresent()
-                || (informed && peer.isSilent() && peer.silentMillis() >= ArrayCheck.STALL_MILLIS));
+                || (informed
+                    && peer.isSilent()
+                    && peer.silentMillis() >= ArrayHealthChecker.STALL_MILLIS));
   }
 
   private Severity impact() {

@@ -23,8 +23,8 @@ public final class DiskServerHealth implements AutoCloseable {
   private final String name;
   private final Env env;
   private final PathMonitor path;
-  private final BackgroundProbe<HostResources> resources;
-  private final ProblemTracker tracker;
+  private final AsyncProbeResultCache<HostDiskSpaceAndCertExpiry> resources;
+  private final HealthProblemTracker tracker;
   private final List<Future<?>> timers;
 
   /** Starts to monitor the disk, the directory of the state file and the server's certificates. */
@@ -36,15 +36,15 @@ public final class DiskServerHealth implements AutoCloseable {
     List<Path> certificates =
         Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
     this.resources =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "free space and certificates",
-            HostResources.UNKNOWN,
-            HostResources.INTERVAL,
-            () -> HostResources.measure(Optional.of(disk), directories, certificates),
+            HostDiskSpaceAndCertExpiry.UNKNOWN,
+            HostDiskSpaceAndCertExpiry.INTERVAL,
+            () -> HostDiskSpaceAndCertExpiry.measure(Optional.of(disk), directories, certificates),
             env);
-    this.tracker = new ProblemTracker(name, _ -> {}, env);
+    this.tracker = new HealthProblemTracker(name, _ -> {}, env);
     var cycle =
-        new BackgroundProbe<Boolean>(
+        new AsyncProbeResultCache<Boolean>(
             "the health of the disk server", true, Duration.ZERO, this::cycle, env);
     this.timers =
         List.of(
@@ -78,8 +78,10 @@ public final class DiskServerHealth implements AutoCloseable {
                     .advice(
                         "Keep this server running. On a node, mirrorctl status shows how to save the data.")));
     resources.overdue().ifPresent(found::add);
-    ResourceCheck.find(
-        List.of(new ResourceCheck.Source("", name, "this disk server", resources.latest())),
+    DiskSpaceAndCertExpiryCheck.find(
+        List.of(
+            new DiskSpaceAndCertExpiryCheck.Source(
+                "", name, "this disk server", resources.latest())),
         env.wallClock().instant(),
         found::add);
     return found;

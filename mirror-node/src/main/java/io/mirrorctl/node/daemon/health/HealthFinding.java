@@ -11,8 +11,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A condition that a health check currently observes. {@link ProblemTracker} turns a finding into a
- * problem by adding its history. Only the check that creates a finding modifies it.
+ * A condition that a health check currently observes. {@link HealthProblemTracker} turns a finding
+ * into a problem by adding its history. Only the check that creates a finding modifies it.
  */
 final class HealthFinding {
   /** The identity of a problem over time. */

@@ -4,7 +4,7 @@ import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
-import io.mirrorctl.node.targets.HeadsStatus;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import io.mirrorctl.node.targets.TargetRegistry;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
@@ -22,7 +22,7 @@ record IscsiCheck(
     List<TargetStatus> targets,
     List<TargetRegistry.HeadPath> paths,
     List<String> withoutAddress,
-    Optional<HeadsStatus.Link> link) {
+    Optional<IscsiHeadsStatus.Link> link) {
   static final IscsiCheck NONE = new IscsiCheck(List.of(), List.of(), List.of(), Optional.empty());
 
   static IscsiCheck of(IscsiFrontEnd iscsi) throws IOException {

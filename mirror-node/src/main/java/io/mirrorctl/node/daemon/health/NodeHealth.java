@@ -35,7 +35,7 @@ import java.util.stream.Stream;
  *
  * <p>The state of arrays is read from memory for each query, so the effect of a command is visible
  * immediately. Checks that need a disk, a file system or ZooKeeper run in the background in a
- * {@link BackgroundProbe}.
+ * {@link AsyncProbeResultCache}.
  *
  * <p>Threading: any thread.
  */
@@ -52,14 +52,14 @@ public final class NodeHealth implements AutoCloseable {
   private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
   private final Env env;
-  private final ProblemTracker tracker;
-  private final Map<RunningArray, ArrayCheck> checks = new ConcurrentHashMap<>();
-  private final BackgroundProbe<Optional<ClusterSnapshot>> cluster;
-  private final BackgroundProbe<IscsiCheck> targets;
-  private final BackgroundProbe<HostResources> resources;
-  private final BackgroundProbe<List<HealthFinding>> ensemble;
-  private final BackgroundProbe<ClusterHealthExchange.Others> others;
-  private final BackgroundProbe<List<HealthFinding>> attachments;
+  private final HealthProblemTracker tracker;
+  private final Map<RunningArray, ArrayHealthChecker> checks = new ConcurrentHashMap<>();
+  private final AsyncProbeResultCache<Optional<ClusterSnapshot>> cluster;
+  private final AsyncProbeResultCache<IscsiCheck> targets;
+  private final AsyncProbeResultCache<HostDiskSpaceAndCertExpiry> resources;
+  private final AsyncProbeResultCache<List<HealthFinding>> ensemble;
+  private final AsyncProbeResultCache<ClusterHealthExchange.Others> others;
+  private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
@@ -76,9 +76,9 @@ public final class NodeHealth implements AutoCloseable {
     this.arrays = arrays;
     this.scans = scans;
     this.env = env;
-    this.tracker = new ProblemTracker(name, events::publish, env);
+    this.tracker = new HealthProblemTracker(name, events::publish, env);
     this.cluster =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "the cluster membership",
             Optional.empty(),
             Duration.ZERO,
@@ -89,17 +89,17 @@ public final class NodeHealth implements AutoCloseable {
                     : Optional.empty(),
             env);
     this.targets =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "the iSCSI targets", IscsiCheck.NONE, Duration.ZERO, () -> IscsiCheck.of(iscsi), env);
     this.resources =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "free space and certificates",
-            HostResources.UNKNOWN,
-            HostResources.INTERVAL,
-            () -> HostResources.measure(config),
+            HostDiskSpaceAndCertExpiry.UNKNOWN,
+            HostDiskSpaceAndCertExpiry.INTERVAL,
+            () -> HostDiskSpaceAndCertExpiry.measure(config),
             env);
     this.attachments =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
     boolean hasSeveralServers =
         config
@@ -112,15 +112,15 @@ public final class NodeHealth implements AutoCloseable {
             .filter(_ -> hasSeveralServers)
             .map(member -> new EnsembleCheck(member::probeZooKeeper, env));
     this.ensemble =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "the ZooKeeper servers",
             List.of(),
-            HostResources.INTERVAL,
+            HostDiskSpaceAndCertExpiry.INTERVAL,
             () -> servers.isPresent() ? servers.get().find() : List.of(),
             env);
     Optional<ClusterHealthExchange> exchange = membership.map(ClusterHealthExchange::new);
     this.others =
-        new BackgroundProbe<>(
+        new AsyncProbeResultCache<>(
             "the other nodes",
             ClusterHealthExchange.Others.NONE,
             Duration.ZERO,
@@ -135,7 +135,7 @@ public final class NodeHealth implements AutoCloseable {
   /** Starts to log problems and to share them with the other nodes. */
   public void start() {
     var cycle =
-        new BackgroundProbe<Boolean>(
+        new AsyncProbeResultCache<Boolean>(
             "the health of the node", true, Duration.ZERO, this::cycle, env);
     cycle.refresh();
     timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
@@ -160,7 +160,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   private boolean cycle() {
-    Stream.of(resources, ensemble, attachments, others).forEach(BackgroundProbe::refresh);
+    Stream.of(resources, ensemble, attachments, others).forEach(AsyncProbeResultCache::refresh);
     var _ = current();
     tracker.announce();
     return true;
@@ -203,7 +203,7 @@ public final class NodeHealth implements AutoCloseable {
    * withdrawal.
    */
   public Optional<String> outage(RunningArray array, Health health) {
-    Instant settled = env.wallClock().instant().minusMillis(ArrayCheck.STALL_MILLIS);
+    Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);
     for (Problem problem : health.local().problems()) {
       boolean affected = problem.array().equals(array.name());
       boolean lasting = problem.since().isBefore(settled);
@@ -237,9 +237,10 @@ public final class NodeHealth implements AutoCloseable {
     return cluster.latest().map(look -> new ClusterCheck(name, look, awayNodes(), shares));
   }
 
-  private ArrayCheck checkOf(RunningArray array) {
+  private ArrayHealthChecker checkOf(RunningArray array) {
     return checks.computeIfAbsent(
-        array, _ -> new ArrayCheck(array, new MemberCheck(array, arrays::disk, env)));
+        array,
+        _ -> new ArrayHealthChecker(array, new MemberDiskHealthCheck(array, arrays::disk, env)));
   }
 
   private List<HealthFinding> find() {
@@ -248,12 +249,12 @@ public final class NodeHealth implements AutoCloseable {
     Optional<ClusterCheck> membership = clusterCheck();
     membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
-    List<ResourceCheck.Source> hosts = new ArrayList<>();
-    hosts.add(new ResourceCheck.Source("", name, "node " + name, resources.latest()));
+    List<DiskSpaceAndCertExpiryCheck.Source> hosts = new ArrayList<>();
+    hosts.add(new DiskSpaceAndCertExpiryCheck.Source("", name, "node " + name, resources.latest()));
     checks.keySet().removeIf(RunningArray::isOver);
     for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
-        ArrayCheck check = checkOf(array);
+        ArrayHealthChecker check = checkOf(array);
         check.find(membership.flatMap(ClusterCheck::delay), found::add);
         check.members().resources().forEach(hosts::add);
       }
@@ -265,7 +266,7 @@ public final class NodeHealth implements AutoCloseable {
     if (!halted) {
       targets.latest().find(name, awayNodes(), found::add);
     }
-    ResourceCheck.find(hosts, env.wallClock().instant(), found::add);
+    DiskSpaceAndCertExpiryCheck.find(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments)
         .forEach(probe -> probe.overdue().ifPresent(found::add));
     return found;

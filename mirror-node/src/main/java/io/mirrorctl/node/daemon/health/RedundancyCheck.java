@@ -4,7 +4,7 @@ import com.google.common.base.Ascii;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
@@ -80,7 +80,7 @@ final class RedundancyCheck {
     rebuilding.forEach(member -> reasons.add("disk %s is being rebuilt".formatted(member.disk())));
     List<ReAddStatus> unused =
         array.mirror().reAdd().status().stream()
-            .filter(disk -> disk.cause() != FailureCause.REPLACED)
+            .filter(disk -> disk.cause() != DiskFailureCause.REPLACED)
             .toList();
     List<ReAddStatus> missing =
         unused.stream().filter(disk -> !array.has(disk.disk()) && isFault(disk.cause())).toList();
@@ -148,15 +148,15 @@ final class RedundancyCheck {
    * Returns whether the cause is a fault, which can explain a missing copy. A disk that an operator
    * has excluded does not count, because it may have been removed long ago.
    */
-  private static boolean isFault(FailureCause cause) {
+  private static boolean isFault(DiskFailureCause cause) {
     return cause.isTransient()
-        || cause == FailureCause.FLAPPING
-        || cause == FailureCause.SOURCE_ERRORS
-        || cause == FailureCause.DISK_ERROR;
+        || cause == DiskFailureCause.FLAPPING
+        || cause == DiskFailureCause.SOURCE_ERRORS
+        || cause == DiskFailureCause.DISK_ERROR;
   }
 
   private static boolean isPlanned(ReAddStatus disk) {
-    return disk.cause() == FailureCause.SHUTDOWN && disk.state() != ReAddStatus.State.MANUAL;
+    return disk.cause() == DiskFailureCause.SHUTDOWN && disk.state() != ReAddStatus.State.MANUAL;
   }
 
   private static Optional<ReAddStatus> lookUp(

@@ -1,5 +1,5 @@
 /**
- * The health model of a node. Checks produce findings, and {@code ProblemTracker} turns the
+ * The health model of a node. Checks produce findings, and {@code HealthProblemTracker} turns the
  * findings into problems with a history. {@link NodeHealth} combines this node's problems with the
  * problems of other nodes. Status displays show the result without evaluating anything themselves.
  *

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.TreeMap;
 
 /** A record store that is private to one node and keeps each record in its own file. */
-record FileRecordStore(Path directory) implements RecordStore {
+record FileRecordStore(Path directory) implements NamedTextRecordStore {
   private static final String SUFFIX = ".json";
 
   @Override

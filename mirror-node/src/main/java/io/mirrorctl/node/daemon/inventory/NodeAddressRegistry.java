@@ -11,8 +11,8 @@ import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.Topology;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.URLEncoder;
@@ -76,7 +76,7 @@ public final class NodeAddressRegistry {
       records()
           .update(
               "node-" + URLEncoder.encode(config.name(), UTF_8),
-              _ -> VersionedJson.encode(new NodeRecord(config.name(), nbd, disks)));
+              _ -> VersionedJsonCodec.encode(new NodeRecord(config.name(), nbd, disks)));
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
@@ -103,7 +103,7 @@ public final class NodeAddressRegistry {
   }
 
   /** Reads the directory. The addresses of ejected nodes are omitted. */
-  public Topology topology(Set<String> sharedArrays) throws IOException {
+  public KnownServerAddresses topology(Set<String> sharedArrays) throws IOException {
     List<String> peers = new ArrayList<>();
     Map<String, String> disks = new TreeMap<>();
     if (membership.isPresent()) {
@@ -127,7 +127,7 @@ public final class NodeAddressRegistry {
       }
     }
     NbdClientTls tls = config.diskTls();
-    return new Topology(
+    return new KnownServerAddresses(
         membership.map(ClusterMembership::cluster),
         peers,
         disks,
@@ -144,7 +144,7 @@ public final class NodeAddressRegistry {
         .readAll()
         .forEach((name, text) -> {
           try {
-            nodes.add(VersionedJson.decode(text, NodeRecord.class));
+            nodes.add(VersionedJsonCodec.decode(text, NodeRecord.class));
           } catch (IOException e) {
             LOG.log(Level.WARNING, "ignoring the record /directory/{0}: {1}", name, e.getMessage());
           }

@@ -12,7 +12,7 @@ import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -56,14 +56,14 @@ public final class RememberedArrays implements Closeable {
     void stop(String array) throws IOException;
   }
 
-  private record Stored(ArrayRecord record, RecordStore store) {}
+  private record Stored(RememberedArrayRecord record, NamedTextRecordStore store) {}
 
-  private final Optional<RecordStore> local;
+  private final Optional<NamedTextRecordStore> local;
   private final Optional<ZooKeeperRecordStore> shared;
   private final Set<String> configured;
   private final RunningArrayRegistry arrays;
   private final ArrayScanner scans;
-  private final DiskSearch search;
+  private final MemberDiskScanner search;
   private final Stopper stopper;
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
@@ -83,7 +83,7 @@ public final class RememberedArrays implements Closeable {
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
       ArrayScanner scans,
-      DiskSearch search,
+      MemberDiskScanner search,
       Stopper stopper,
       Env env) {
     this.local =
@@ -137,14 +137,14 @@ public final class RememberedArrays implements Closeable {
   /** Records a running array. */
   public void remember(String name) throws IOException, InterruptedException {
     RunningArray array = arrays.find(name);
-    RecordStore store =
+    NamedTextRecordStore store =
         array.shared().isPresent()
             ? shared.orElseThrow()
             : local.orElseThrow(() ->
                 ArrayException.failed(
                     "%s cannot be remembered, because the node has no state directory"
                         .formatted(name)));
-    ArrayRecord record = ArrayRecord.of(array);
+    RememberedArrayRecord record = RememberedArrayRecord.of(array);
     lock.lockInterruptibly();
     try {
       Stored previous = known.get(name);
@@ -157,11 +157,11 @@ public final class RememberedArrays implements Closeable {
             if (current.isPresent()) {
               checkReplaceable(decode(name, current.get()), record);
             }
-            return VersionedJson.encode(record);
+            return VersionedJsonCodec.encode(record);
           });
       if (previous != null && !previous.store().equals(store)) {
         // The array has changed from local to shared, or from shared to local.
-        change(previous, ArrayRecord::asForgotten);
+        change(previous, RememberedArrayRecord::asForgotten);
       }
       known.put(name, new Stored(record, store));
       outdated.set(true);
@@ -170,7 +170,8 @@ public final class RememberedArrays implements Closeable {
     }
   }
 
-  private static void checkReplaceable(ArrayRecord current, ArrayRecord next) throws IOException {
+  private static void checkReplaceable(RememberedArrayRecord current, RememberedArrayRecord next)
+      throws IOException {
     if (!current.forgotten() && !current.uuid().equals(next.uuid())) {
       throw ArrayException.failed(
           "another array is remembered as %1$s; use another name, or first run mirrorctl stop %1$s --forget"
@@ -197,7 +198,7 @@ public final class RememberedArrays implements Closeable {
                 .formatted(name, host.get()));
       }
       stopIfPresent(name);
-      change(stored, ArrayRecord::asForgotten);
+      change(stored, RememberedArrayRecord::asForgotten);
       known.remove(name);
       outdated.set(true);
     } finally {
@@ -236,7 +237,7 @@ public final class RememberedArrays implements Closeable {
 
   private Collection<Stored> load() throws IOException {
     Map<String, Stored> all = new TreeMap<>();
-    for (RecordStore store : Stream.concat(local.stream(), shared.stream()).toList()) {
+    for (NamedTextRecordStore store : Stream.concat(local.stream(), shared.stream()).toList()) {
       store
           .readAll()
           .forEach((name, text) -> {
@@ -258,7 +259,7 @@ public final class RememberedArrays implements Closeable {
       throws InterruptedException {
     List<WantedArray> added = new ArrayList<>();
     for (Stored stored : records) {
-      ArrayRecord record = stored.record();
+      RememberedArrayRecord record = stored.record();
       Stored previous =
           record.forgotten() ? known.remove(record.name()) : known.put(record.name(), stored);
       boolean unchanged =
@@ -278,7 +279,7 @@ public final class RememberedArrays implements Closeable {
     scans.adopt(added, cancelled);
   }
 
-  private void stopForgotten(ArrayRecord record) {
+  private void stopForgotten(RememberedArrayRecord record) {
     try {
       if (!arrays.runs(record.name()) || arrays.find(record.name()).uuid().equals(record.uuid())) {
         stopIfPresent(record.name());
@@ -304,7 +305,7 @@ public final class RememberedArrays implements Closeable {
         if (local.isPresent()) {
           remember(array.name());
         } else {
-          change(stored, ArrayRecord::asForgotten);
+          change(stored, RememberedArrayRecord::asForgotten);
           known.remove(array.name());
         }
         continue;
@@ -318,21 +319,22 @@ public final class RememberedArrays implements Closeable {
     }
   }
 
-  private static void change(Stored stored, UnaryOperator<ArrayRecord> change) throws IOException {
+  private static void change(Stored stored, UnaryOperator<RememberedArrayRecord> change)
+      throws IOException {
     String name = stored.record().name();
     stored
         .store()
         .update(
             name,
             current ->
-                VersionedJson.encode(
+                VersionedJsonCodec.encode(
                     change.apply(
                         current.isPresent() ? decode(name, current.get()) : stored.record())));
   }
 
-  private static ArrayRecord decode(String name, String text) throws IOException {
+  private static RememberedArrayRecord decode(String name, String text) throws IOException {
     try {
-      return VersionedJson.decode(text, ArrayRecord.class);
+      return VersionedJsonCodec.decode(text, RememberedArrayRecord.class);
     } catch (IOException e) {
       throw new IOException(
           "cannot read the record of the remembered array %s: %s".formatted(name, e.getMessage()),

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.record.SharedRecord;
-import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import java.io.IOException;
 import java.time.Duration;
@@ -16,7 +16,7 @@ import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
 
 /** A record store in ZooKeeper, whose records all nodes of a cluster share. */
-final class ZooKeeperRecordStore implements RecordStore {
+final class ZooKeeperRecordStore implements NamedTextRecordStore {
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
   private final ClusterMembership membership;
@@ -43,7 +43,7 @@ final class ZooKeeperRecordStore implements RecordStore {
 
   @Override
   public Map<String, String> readAll() throws IOException {
-    SharedRecords records = records();
+    ClusterTextRecordStore records = records();
     Map<String, String> texts = new TreeMap<>();
     for (String name : result(records.names())) {
       result(records.read(name)).ifPresent(record -> texts.put(name, record.text()));
@@ -53,15 +53,15 @@ final class ZooKeeperRecordStore implements RecordStore {
 
   @Override
   public void update(String name, Update update) throws IOException {
-    SharedRecords records = records();
+    ClusterTextRecordStore records = records();
     RecordUpdateResult outcome;
     do {
-      Optional<SharedRecord> current = result(records.read(name));
-      String text = update.apply(current.map(SharedRecord::text));
+      Optional<ClusterTextRecord> current = result(records.read(name));
+      String text = update.apply(current.map(ClusterTextRecord::text));
       if (current.isPresent() && current.get().text().equals(text)) {
         return;
       }
-      OptionalInt version = current.stream().mapToInt(SharedRecord::version).findAny();
+      OptionalInt version = current.stream().mapToInt(ClusterTextRecord::version).findAny();
       outcome = result(records.put(name, text, version));
     } while (outcome instanceof RecordUpdateResult.Outdated);
     if (outcome instanceof RecordUpdateResult.Over) {
@@ -69,8 +69,8 @@ final class ZooKeeperRecordStore implements RecordStore {
     }
   }
 
-  private SharedRecords records() throws IOException {
-    return new SharedRecords(membership.node().lockspaces(), kind);
+  private ClusterTextRecordStore records() throws IOException {
+    return new ClusterTextRecordStore(membership.node().lockspaces(), kind);
   }
 
   private <T> T result(Future<T> future) throws IOException {

@@ -20,7 +20,7 @@ import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.nbd.LunWriteProtection;
 import io.mirrorctl.node.targets.NodeTargetManager;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
-import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetConfigApplier;
 import io.mirrorctl.node.targets.TargetConfigSerializer;
 import io.mirrorctl.node.targets.TargetRegistry;
@@ -56,7 +56,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   private final Optional<ClusterTargetWatcher> news;
   private final Optional<Portals> portals;
   private final Optional<TargetConfigApplier> wanted;
-  private volatile @Nullable IscsiHead head;
+  private volatile @Nullable ClusterIscsiTargetService head;
 
   public IscsiFrontEnd(
       NodeConfig node,
@@ -178,13 +178,13 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   /**
    * Starts accepting initiators, or stands by while another node serves them.
    *
-   * @param unwanted see {@link IscsiHead#begin}
+   * @param unwanted see {@link ClusterIscsiTargetService#begin}
    */
   @Override
   public void serve(BooleanSupplier unwanted) throws IOException {
     if (portals.isPresent() && membership.isPresent()) {
       var next =
-          new IscsiHead(
+          new ClusterIscsiTargetService(
               name,
               targets.orElseThrow(),
               portals.get(),
@@ -205,7 +205,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * meantime.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
-    IscsiHead last = head;
+    ClusterIscsiTargetService last = head;
     return last == null
         ? List.of(news.orElseThrow(), arrays)
         : List.of(news.orElseThrow(), arrays, last);
@@ -223,7 +223,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
    * Changes a target, and returns a description of the change. The description includes a warning
    * if the node's next start may undo the change.
    */
-  public String change(TargetChange change) throws IOException, InterruptedException {
+  public String change(TargetChangeRequest change) throws IOException, InterruptedException {
     String done = targets().operations().change(change);
     wanted.orElseThrow().changed(change);
     return config.wanted().stream().map(WantedTarget::name).anyMatch(change.target()::equals)
@@ -317,7 +317,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   /** Stops serving the targets, so that another node of the cluster can serve them. */
   @Override
   public void handOver() {
-    IscsiHead last = head;
+    ClusterIscsiTargetService last = head;
     if (last != null) {
       last.close();
     }

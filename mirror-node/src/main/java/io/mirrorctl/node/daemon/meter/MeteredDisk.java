@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon.meter;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.FencingDevice;
-import io.mirrorctl.core.block.LostSessionRecovery;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import java.io.IOException;
@@ -17,7 +17,8 @@ import java.util.function.Consumer;
  * A wrapper that counts and times the requests of a member disk. The wrapper has the same
  * capabilities as the underlying disk.
  */
-public final class MeteredDisk extends MeteredDevice implements VolatileCacheDevice, FencingDevice {
+public final class MeteredDisk extends MeteredDevice
+    implements VolatileCacheDevice, FenceableDevice {
   private final Consumer<MeteredDisk> closed;
   private final Ticker ticker;
   private volatile OptionalLong shutdownNanos = OptionalLong.empty();
@@ -66,7 +67,7 @@ public final class MeteredDisk extends MeteredDevice implements VolatileCacheDev
   }
 
   @Override
-  public Optional<LostSessionRecovery> sessions() {
+  public Optional<DiskServerSessionRecovery> sessions() {
     return device() instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
   }
 
@@ -105,12 +106,12 @@ public final class MeteredDisk extends MeteredDevice implements VolatileCacheDev
 
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return device() instanceof FencingDevice disk ? disk.fence(victims) : Fence.NOT_POSSIBLE;
+    return device() instanceof FenceableDevice disk ? disk.fence(victims) : Fence.NOT_POSSIBLE;
   }
 
   @Override
   public void fenceFirst(Map<Integer, Long> victims) {
-    if (device() instanceof FencingDevice disk) {
+    if (device() instanceof FenceableDevice disk) {
       disk.fenceFirst(victims);
     }
   }

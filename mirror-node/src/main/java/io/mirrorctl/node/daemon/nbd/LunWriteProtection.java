@@ -4,9 +4,9 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.server.ExportWriteAccessLock;
 import io.mirrorctl.nbd.server.NbdExports;
-import io.mirrorctl.nbd.server.WriterLock;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -73,7 +73,7 @@ public final class LunWriteProtection {
       UUID array,
       String name,
       BlockDevice device,
-      AttachLock attached,
+      ExclusiveClientAttachLock attached,
       Optional<NbdIscsiExclusionLock> users) {
     lock.lock();
     try {
@@ -86,7 +86,7 @@ public final class LunWriteProtection {
           "mirrorctl array %s, UUID %s".formatted(name, MdUuid.format(array)),
           claimed.contains(array),
           attached,
-          users.<WriterLock>map(all -> all).orElse(WriterLock.OPEN));
+          users.<ExportWriteAccessLock>map(all -> all).orElse(ExportWriteAccessLock.OPEN));
       if (claimed.contains(array)) {
         reserveForLun(array);
       }

@@ -4,7 +4,7 @@ import com.google.common.base.Joiner;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -32,7 +32,7 @@ import java.util.function.IntFunction;
 public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final NodeConfig config;
   private final Optional<Path> controlSocket;
-  private final Function<RunningArray, AttachLock> attachLocks;
+  private final Function<RunningArray, ExclusiveClientAttachLock> attachLocks;
   private final IntFunction<String> nodeNames;
   private final Consumer<List<Endpoint>> whenServing;
   private final Env env;
@@ -53,7 +53,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   public NbdFrontEnd(
       NodeConfig config,
       Optional<Path> controlSocket,
-      Function<RunningArray, AttachLock> attachLocks,
+      Function<RunningArray, ExclusiveClientAttachLock> attachLocks,
       IntFunction<String> nodeNames,
       Consumer<List<Endpoint>> whenServing,
       Env env) {

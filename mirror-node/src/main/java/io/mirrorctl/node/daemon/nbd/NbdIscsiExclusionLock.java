@@ -2,14 +2,14 @@ package io.mirrorctl.node.daemon.nbd;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.nbd.server.WriterLock;
-import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.nbd.server.ExportWriteAccessLock;
+import io.mirrorctl.node.daemon.ArrayLockReport;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
@@ -29,7 +29,7 @@ import java.util.function.IntFunction;
  * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and
  * {@link #release} block.
  */
-final class NbdIscsiExclusionLock implements WriterLock {
+final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private static final String RESOURCE = "users";
 
   /** How long other nodes have to release a CW lock that their clients do not need. */
@@ -227,7 +227,7 @@ final class NbdIscsiExclusionLock implements WriterLock {
   // The lock
 
   private List<String> nodesWithWriters() throws IOException {
-    return ArrayLocks.of(
+    return ArrayLockReport.of(
             "",
             array.name(),
             Await.answer(array.table(), CLUSTER_TIMEOUT, "determining which nodes use the array"),
@@ -279,7 +279,7 @@ final class NbdIscsiExclusionLock implements WriterLock {
       blocksOthers &= next != LockMode.CW;
       held = LockMode.NL; // The lock also counts as NL while a weaker mode is being requested.
       asked = Optional.of(next);
-      Background.onSuccess(lock.convert(next), this::answered);
+      BackgroundTasks.onSuccess(lock.convert(next), this::answered);
     }
   }
 

@@ -27,7 +27,7 @@ import java.util.function.BooleanSupplier;
  * retried if the node loses its membership during startup.
  */
 final class NodeStarter {
-  private static final System.Logger LOG = System.getLogger(Node.class.getName());
+  private static final System.Logger LOG = System.getLogger(NodeDaemon.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
@@ -50,7 +50,7 @@ final class NodeStarter {
     this.self = config.cluster().map(ClusterMembership::newSelf);
   }
 
-  Node run() throws IOException, InterruptedException {
+  NodeDaemon run() throws IOException, InterruptedException {
     long lastTry = env.millis() + LAST_TRY_MILLIS;
     Duration pause = BACKOFF.first();
     while (true) {
@@ -79,7 +79,7 @@ final class NodeStarter {
   }
 
   /** Creates a node that has joined its cluster, if it has one, but is not serving yet. */
-  private Node open() throws IOException {
+  private NodeDaemon open() throws IOException {
     Optional<ControlSocket> socket =
         config.socket().isPresent()
             ? Optional.of(ControlSocket.open(config.socket().get()))
@@ -97,7 +97,7 @@ final class NodeStarter {
                   ClusterMembership.take(
                       config.cluster().orElseThrow(), self.get(), env, this::report, unwanted))
               : Optional.empty();
-      return new Node(config, socket, http, membership, events, env);
+      return new NodeDaemon(config, socket, http, membership, events, env);
     } catch (IOException | RuntimeException | Error e) {
       try (var _ = socket.orElse(null);
           var _ = http.orElse(null)) {
@@ -119,7 +119,7 @@ final class NodeStarter {
    * @throws MembershipLostException if the node lost its membership and has been cleaned up
    *     completely
    */
-  private Node serve(Node node) throws IOException, InterruptedException {
+  private NodeDaemon serve(NodeDaemon node) throws IOException, InterruptedException {
     try {
       node.serve(unwanted);
       return node;
@@ -142,7 +142,7 @@ final class NodeStarter {
    * Closes the node after a startup failure. Returns true if the node had lost its membership and
    * has been cleaned up completely.
    */
-  private static boolean closeAfter(Node node, Throwable failure, Optional<String> putOut) {
+  private static boolean closeAfter(NodeDaemon node, Throwable failure, Optional<String> putOut) {
     try (node) {
       if (putOut.isPresent()) {
         node.awaitHalted(putOut.get());

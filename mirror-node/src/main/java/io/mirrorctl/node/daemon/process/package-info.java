@@ -1,5 +1,5 @@
 /**
- * The server processes: {@link Node} wires the components of a node together, and {@link
+ * The server processes: {@link NodeDaemon} wires the components of a node together, and {@link
  * DiskServer} serves one disk.
  *
  * <p>Not API: may change in any release.

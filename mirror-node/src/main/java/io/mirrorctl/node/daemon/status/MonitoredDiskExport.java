@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.HostHealthSource;
+import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.health.DiskServerHealth;
@@ -17,7 +17,7 @@ import java.util.Optional;
  *
  * <p>Threading: any thread.
  */
-public final class MonitoredDiskExport extends MeteredDevice implements HostHealthSource {
+public final class MonitoredDiskExport extends MeteredDevice implements DiskServerHealthSource {
   private final DiskServerHealth health;
 
   /** Starts monitoring the disk. Closing this object also closes the disk. */

@@ -10,8 +10,8 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
-import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
@@ -79,7 +79,9 @@ final class NodeMetrics {
         .forEach((array, sync) -> {
           addState(
               array.name(),
-              health.outage(array, now).orElseGet(() -> ArrayReports.state(array.status(), sync)),
+              health
+                  .outage(array, now)
+                  .orElseGet(() -> ArrayStatusReportBuilder.state(array.status(), sync)),
               families);
           addArray(array, families);
         });
@@ -196,7 +198,7 @@ final class NodeMetrics {
   }
 
   private static void addSync(RunningArray array, ArrayStatus status, MetricSampleCollector to) {
-    ArrayReports.sync(status, array.sync())
+    ArrayStatusReportBuilder.sync(status, array.sync())
         .ifPresent(sync -> {
           String[] labels = {array.name(), sync.action()};
           to.add(Metric.ARRAY_SYNC_PROGRESS, sync.percent() / 100, labels);

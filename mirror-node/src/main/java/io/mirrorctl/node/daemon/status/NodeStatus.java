@@ -17,7 +17,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
-import io.mirrorctl.node.daemon.why.WaitInspector;
+import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
 import java.time.Instant;
@@ -54,7 +54,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
       ArrayScanner scans,
       RememberedArrays remembered,
       IscsiFrontEnd iscsi,
-      WaitInspector insight,
+      LockAndWaitReportCollector insight,
       NodeHealth health,
       EventFeed events,
       Env env) {

@@ -10,8 +10,8 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
@@ -22,7 +22,7 @@ import io.mirrorctl.node.daemon.status.StatusPageModel.Absent;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Shown;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
-import io.mirrorctl.node.daemon.why.WaitInspector;
+import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -73,7 +73,7 @@ final class StatusPageCollector {
       ArrayScanner scans,
       IscsiFrontEnd iscsi,
       EventFeed events,
-      WaitInspector insight,
+      LockAndWaitReportCollector insight,
       NodeHealth health,
       Env env) {
     this.slots = slots;
@@ -128,7 +128,7 @@ final class StatusPageCollector {
   }
 
   private Shown shown(RunningArray array, Optional<SyncState> sync, Health problems) {
-    ArrayDetail detail = ArrayReports.detail(array, slots, sync, Optional.empty());
+    ArrayDetail detail = ArrayStatusReportBuilder.detail(array, slots, sync, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
         .mirror()

@@ -8,7 +8,7 @@ import com.google.common.hash.Hashing;
 import com.google.common.io.Resources;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.status.HttpConnection.Page;
 import io.mirrorctl.node.daemon.status.HttpConnection.ResponseStream;
 import java.io.IOException;
@@ -60,7 +60,7 @@ final class StatusPageFeed {
 
   private record Snapshot(StatusPageModel state, String json) {
     static Snapshot at(StatusPageModel state) {
-      return new Snapshot(state, ControlJson.MAPPER.writeValueAsString(state));
+      return new Snapshot(state, ControlSocketJsonSettings.MAPPER.writeValueAsString(state));
     }
   }
 

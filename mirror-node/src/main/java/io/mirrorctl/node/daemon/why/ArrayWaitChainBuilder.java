@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.why;
 
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.BlockedOperation;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -27,15 +27,19 @@ final class ArrayWaitChainBuilder {
    */
   private static final int MAX_DEPTH = 4;
 
-  private final WaitSnapshot.ArraySnapshot array;
+  private final WaitChainInputSnapshot.ArraySnapshot array;
   private final NodeWaitChainBuilder node;
-  private final List<ArrayLocks.Entry> locks;
+  private final List<ArrayLockReport.Entry> locks;
 
-  ArrayWaitChainBuilder(WaitSnapshot.ArraySnapshot array, NodeWaitChainBuilder node) {
+  ArrayWaitChainBuilder(WaitChainInputSnapshot.ArraySnapshot array, NodeWaitChainBuilder node) {
     this.array = array;
     this.node = node;
     this.locks =
-        array.shared().flatMap(WaitSnapshot.Shared::locks).map(ArrayLocks::locks).orElse(List.of());
+        array
+            .shared()
+            .flatMap(WaitChainInputSnapshot.Shared::locks)
+            .map(ArrayLockReport::locks)
+            .orElse(List.of());
   }
 
   List<BlockedOperation> all() {
@@ -67,7 +71,7 @@ final class ArrayWaitChainBuilder {
     return all.stream().map(waiter -> waiter.in(array.name())).toList();
   }
 
-  private BlockedOperation searched(AnnouncedDiskLocator.PendingDisk disk) {
+  private BlockedOperation searched(PeerAddedDiskLocator.PendingDisk disk) {
     return BlockedOperation.of(
             "disk %s, which another node is adding".formatted(disk.name()),
             node.self() + " to find it here")
@@ -85,7 +89,7 @@ final class ArrayWaitChainBuilder {
 
   private void commands(List<BlockedOperation> all) {
     Optional<String> before = Optional.empty();
-    for (WaitSnapshot.Command command : node.commandsOf(array.name())) {
+    for (WaitChainInputSnapshot.Command command : node.commandsOf(array.name())) {
       if (isRunningScan(command)) {
         continue;
       }
@@ -104,7 +108,7 @@ final class ArrayWaitChainBuilder {
    * Returns whether the command is a check or repair that is already running. Such a command takes
    * a long time but is not waiting for anything.
    */
-  private boolean isRunningScan(WaitSnapshot.Command command) {
+  private boolean isRunningScan(WaitChainInputSnapshot.Command command) {
     return array.working().filter(action -> command.text().startsWith(action + " ")).isPresent();
   }
 
@@ -181,7 +185,7 @@ final class ArrayWaitChainBuilder {
   }
 
   private BlockedOperation held(ArrayWait.Held held) {
-    Optional<ArrayLocks.Entry> holder =
+    Optional<ArrayLockReport.Entry> holder =
         locks.stream()
             .filter(lock -> lock.resource().equals(TOKEN))
             .filter(lock -> lock.granted().equals(Optional.of("EX")))
@@ -194,14 +198,14 @@ final class ArrayWaitChainBuilder {
               .since(held.millis())
               .because(unresponsiveDisks()));
     }
-    holder.flatMap(ArrayLocks.Entry::node).ifPresent(name -> because.addAll(reasonsOf(name)));
+    holder.flatMap(ArrayLockReport.Entry::node).ifPresent(name -> because.addAll(reasonsOf(name)));
     BlockedOperation waiter =
         BlockedOperation.of(
                 held.requests() == 0 ? "member I/O" : first(held.requests(), "request", "requests"),
                 "a member change to finish")
             .since(held.millis())
             .because(because);
-    return holder.flatMap(ArrayLocks.Entry::node).map(waiter::by).orElse(waiter);
+    return holder.flatMap(ArrayLockReport.Entry::node).map(waiter::by).orElse(waiter);
   }
 
   private List<BlockedOperation> unresponsiveDisks() {
@@ -228,7 +232,7 @@ final class ArrayWaitChainBuilder {
     return array.workingCopies().stream().anyMatch(other -> !other.equals(disk));
   }
 
-  private BlockedOperation takeover(WaitSnapshot.SlotAwaitingTakeover left) {
+  private BlockedOperation takeover(WaitChainInputSnapshot.SlotAwaitingTakeover left) {
     List<BlockedOperation> because = new ArrayList<>();
     left.trouble()
         .ifPresent(trouble ->
@@ -246,11 +250,11 @@ final class ArrayWaitChainBuilder {
   // Lock waits
 
   private List<BlockedOperation> ownWaits() {
-    int own = array.shared().map(WaitSnapshot.Shared::slot).orElse(-1);
+    int own = array.shared().map(WaitChainInputSnapshot.Shared::slot).orElse(-1);
     return waits(lock -> lock.slot() == own);
   }
 
-  private List<BlockedOperation> waits(Predicate<ArrayLocks.Entry> filter) {
+  private List<BlockedOperation> waits(Predicate<ArrayLockReport.Entry> filter) {
     return locks.stream()
         .filter(ArrayWaitChainBuilder::isWait)
         .filter(filter)
@@ -262,7 +266,7 @@ final class ArrayWaitChainBuilder {
    * Returns whether a lock entry represents a real wait. A node that receives broadcasts is
    * normally queued on its own acknowledgment lock, and that entry does not count as a wait.
    */
-  private static boolean isWait(ArrayLocks.Entry lock) {
+  private static boolean isWait(ArrayLockReport.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));
   }
 
@@ -270,7 +274,7 @@ final class ArrayWaitChainBuilder {
     return String.format(Locale.ROOT, "%s%04d", ACK, slot);
   }
 
-  private BlockedOperation wait(ArrayLocks.Entry lock, Set<ArrayLocks.Entry> path) {
+  private BlockedOperation wait(ArrayLockReport.Entry lock, Set<ArrayLockReport.Entry> path) {
     path.add(lock);
     List<BlockedOperation> because = new ArrayList<>();
     for (String holder : lock.behind()) {
@@ -294,7 +298,7 @@ final class ArrayWaitChainBuilder {
   }
 
   /** Returns the locks for which the given node is itself waiting. */
-  private List<BlockedOperation> reasonsOf(String holder, Set<ArrayLocks.Entry> path) {
+  private List<BlockedOperation> reasonsOf(String holder, Set<ArrayLockReport.Entry> path) {
     return locks.stream()
         .filter(lock -> isWait(lock) && !path.contains(lock))
         .filter(lock -> lock.node().equals(Optional.of(holder)))
@@ -302,7 +306,7 @@ final class ArrayWaitChainBuilder {
         .toList();
   }
 
-  private String nameOf(ArrayLocks.Entry lock) {
+  private String nameOf(ArrayLockReport.Entry lock) {
     return lock.node().orElse("the dead node of slot " + lock.slot());
   }
 

@@ -20,16 +20,16 @@ final class WaitChainBuilder {
    */
   static final long MIN_REPORTED_MILLIS = 1000;
 
-  private final WaitSnapshot seen;
+  private final WaitChainInputSnapshot seen;
   private final NodeWaitChainBuilder node;
 
-  private WaitChainBuilder(WaitSnapshot seen) {
+  private WaitChainBuilder(WaitChainInputSnapshot seen) {
     this.seen = seen;
     this.node = new NodeWaitChainBuilder(seen);
   }
 
   /** Returns all waiters. The list is empty if nothing has been waiting for at least a second. */
-  static List<BlockedOperation> of(WaitSnapshot seen) {
+  static List<BlockedOperation> of(WaitChainInputSnapshot seen) {
     return new WaitChainBuilder(seen).all();
   }
 
@@ -90,12 +90,12 @@ final class WaitChainBuilder {
     return one.who().equals(other.who()) && one.what().equals(other.what());
   }
 
-  private boolean isOfNode(WaitSnapshot.Command command) {
+  private boolean isOfNode(WaitChainInputSnapshot.Command command) {
     return command.array().isEmpty()
         || seen.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
   }
 
-  private List<BlockedOperation> reasons(WaitSnapshot.Command command) {
+  private List<BlockedOperation> reasons(WaitChainInputSnapshot.Command command) {
     List<BlockedOperation> reasons = new ArrayList<>();
     command
         .disk()

@@ -1,6 +1,7 @@
 /**
- * Implements the {@code why} and {@code locks} commands. {@link WaitInspector} collects everything
- * that is waiting, and {@code WaitChainBuilder} determines the cause of each wait.
+ * Implements the {@code why} and {@code locks} commands. {@link LockAndWaitReportCollector}
+ * collects everything that is waiting, and {@code WaitChainBuilder} determines the cause of each
+ * wait.
  *
  * <p>Not API: may change in any release.
  */

@@ -9,7 +9,7 @@ import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -17,7 +17,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -35,13 +35,15 @@ import org.junit.jupiter.api.io.TempDir;
  * shared one.
  */
 class AttachedWhileSharedTest {
-  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
-  private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H2 =
+      new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
 
   @TempDir private Path directory;
   private EmbeddedZooKeeper zookeeper;
-  private Node one;
-  private Node two;
+  private NodeDaemon one;
+  private NodeDaemon two;
   private NodeRequest.Assemble vol;
 
   @BeforeEach
@@ -55,8 +57,8 @@ class AttachedWhileSharedTest {
     var _ = one.ask(vol);
   }
 
-  private Node start(String name) throws Exception {
-    return Node.start(
+  private NodeDaemon start(String name) throws Exception {
+    return NodeDaemon.start(
         NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
             .withNbd(Endpoint.parse("127.0.0.1:0")),
         Env.system());
@@ -69,15 +71,15 @@ class AttachedWhileSharedTest {
     zookeeper.close();
   }
 
-  private static void bitmap(Node node, BitmapKind kind) throws IOException {
+  private static void bitmap(NodeDaemon node, BitmapKind kind) throws IOException {
     var _ =
         node.ask(
             new NodeRequest.ChangeBitmap(
                 "vol", kind, OptionalLong.empty(), OptionalInt.empty(), false));
   }
 
-  private static NbdDevice attach(Node node, AttachLock.Client host, boolean returns)
-      throws IOException {
+  private static NbdDevice attach(
+      NodeDaemon node, ExclusiveClientAttachLock.Client host, boolean returns) throws IOException {
     var uri = new NbdUri(false, node.nbdAddresses().getFirst(), "vol", Optional.empty());
     return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, returns, Env.system());
   }
@@ -113,7 +115,7 @@ class AttachedWhileSharedTest {
     bitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
 
     assertThatThrownBy(() -> attach(one, H1, true))
-        .hasMessageContaining(AttachLock.PERMANENT_REFUSAL);
+        .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     attach(one, H2, false).detach();
     assertThat(one.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
   }

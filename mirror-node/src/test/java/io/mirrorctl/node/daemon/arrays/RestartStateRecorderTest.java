@@ -6,11 +6,11 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -39,17 +39,17 @@ class RestartStateRecorderTest {
     var busy = new Env(real.ticker(), real.wallClock(), real.random(), _ -> {}, real.timer());
     var next =
         new RestartStateRecorder(
-            new StartupArrays(List.of(), ScanConfig.NONE),
+            new StartupAssemblyList(List.of(), ScanConfig.NONE),
             new LastKnownDisks(file),
             new EventFeed(real.wallClock()),
             busy);
-    var host = new AttachLock.Client(new UUID(1, 1), "h1");
+    var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       var array = new RunningArray(request, false, mirror, List.of(), real.ticker());
       next.changed(array);
-      AttachLock lock = next.attachLock(array);
+      ExclusiveClientAttachLock lock = next.attachLock(array);
       assertThat(lock.acquire(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
           .isEmpty();
       assertThat(new LastKnownDisks(file).claim(array.uuid()).holder()).isEqualTo(host);
@@ -73,7 +73,7 @@ class RestartStateRecorderTest {
     var last = new LastKnownDisks(Optional.empty());
     var next =
         new RestartStateRecorder(
-            new StartupArrays(List.of(), ScanConfig.NONE),
+            new StartupAssemblyList(List.of(), ScanConfig.NONE),
             last,
             new EventFeed(real.wallClock()),
             new Env(real.ticker(), real.wallClock(), real.random(), io, real.timer()));

@@ -13,9 +13,9 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
-import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -59,10 +59,10 @@ class RunningArrayRegistryTest {
   private RunningArrayRegistry arrays() {
     Env env = Env.system();
     var disks = new DiskOpener(NbdClientTls.DEFAULT, "node n1");
-    var search = new DiskSearch(List.of(), disks, env);
+    var search = new MemberDiskScanner(List.of(), disks, env);
     var events = new EventFeed(env.wallClock());
-    var announced = new AnnouncedDiskLocator(disks, search, events, env);
-    var startup = new StartupArrays(List.of(), ScanConfig.NONE);
+    var announced = new PeerAddedDiskLocator(disks, search, events, env);
+    var startup = new StartupAssemblyList(List.of(), ScanConfig.NONE);
     var last = new LastKnownDisks(Optional.empty());
     return new RunningArrayRegistry(
         new ArrayStarter(
@@ -86,8 +86,9 @@ class RunningArrayRegistryTest {
     String a = disks.get(0).toString();
     String b = disks.get(1).toString();
     var request = NodeRequest.Assemble.of("vol", List.of(a)).withRun(true);
-    var nowhere = new DiskSearch(List.of(), DiskOpener.DEFAULT, Env.system());
-    var everywhere = new DiskSearch(List.of(directory + "/*"), DiskOpener.DEFAULT, Env.system());
+    var nowhere = new MemberDiskScanner(List.of(), DiskOpener.DEFAULT, Env.system());
+    var everywhere =
+        new MemberDiskScanner(List.of(directory + "/*"), DiskOpener.DEFAULT, Env.system());
     RunningArrayRegistry arrays = arrays();
     try {
       RunningArray listed = arrays.assemble(request, Optional.empty());

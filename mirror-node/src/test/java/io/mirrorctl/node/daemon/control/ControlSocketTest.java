@@ -9,10 +9,10 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.process.Node;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
@@ -40,8 +40,8 @@ import tools.jackson.databind.JsonNode;
 class ControlSocketTest {
   @TempDir Path directory;
 
-  private Node node(String name) throws IOException, InterruptedException {
-    return Node.start(NodeConfig.of(name).withSocket(socket()), Env.system());
+  private NodeDaemon node(String name) throws IOException, InterruptedException {
+    return NodeDaemon.start(NodeConfig.of(name).withSocket(socket()), Env.system());
   }
 
   private Path socket() {
@@ -185,7 +185,7 @@ class ControlSocketTest {
     try (var _ = node("n")) {
       String answer = say(line + "\n");
 
-      NodeReply reply = ControlJson.MAPPER.readValue(answer, NodeReply.class);
+      NodeReply reply = ControlSocketJsonSettings.MAPPER.readValue(answer, NodeReply.class);
       assertThat(reply)
           .isInstanceOfSatisfying(
               NodeReply.Failed.class,
@@ -198,7 +198,7 @@ class ControlSocketTest {
   }
 
   private JsonNode answer(String request) throws IOException {
-    return ControlJson.MAPPER.readTree(say(request + "\n")).get("value");
+    return ControlSocketJsonSettings.MAPPER.readTree(say(request + "\n")).get("value");
   }
 
   /** Those clients reject unknown keys. */
@@ -208,7 +208,7 @@ class ControlSocketTest {
     try (var file = new RandomAccessFile(disk.toFile(), "rw")) {
       file.setLength(8 << 20);
     }
-    try (Node node = node("n")) {
+    try (NodeDaemon node = node("n")) {
       node.create(NewArray.of("vol", disk.toString()));
 
       assertThat(answer("{\"do\":\"status\"}").get(0).propertyNames())
@@ -264,7 +264,7 @@ class ControlSocketTest {
   @Test
   void aRequestWithoutEndIsCutOff() throws IOException, InterruptedException {
     try (var _ = node("n")) {
-      String answer = say("x".repeat(ControlJson.MAX_REQUEST_BYTES));
+      String answer = say("x".repeat(ControlSocketJsonSettings.MAX_REQUEST_BYTES));
 
       assertThat(answer).contains("longer than");
       assertThat(status()).isEmpty();

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.cluster.ClusterEvent;
-import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.Problem;
@@ -91,7 +91,8 @@ class EventNamesTest {
   void whatIsSentToClientsHasNoSeverity() {
     NodeEvent event = NodeEventFactory.assembled(NOW, "m");
 
-    assertThat(ControlJson.MAPPER.writeValueAsString(event)).doesNotContain("severity");
+    assertThat(ControlSocketJsonSettings.MAPPER.writeValueAsString(event))
+        .doesNotContain("severity");
     assertThat(event.toJson()).contains("\"severity\":\"info\"");
   }
 

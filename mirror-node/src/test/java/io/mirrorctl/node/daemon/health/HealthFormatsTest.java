@@ -16,14 +16,18 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** Pins the reports that nodes and disk servers exchange, and what a node concludes from them. */
 class HealthFormatsTest {
   private static List<ProblemCode> check(String... reports) throws IOException {
-    List<ResourceCheck.Source> sources = new ArrayList<>();
+    List<DiskSpaceAndCertExpiryCheck.Source> sources = new ArrayList<>();
     for (String report : reports) {
       sources.add(
-          new ResourceCheck.Source(
-              "vol", "disk", "its server", HostResources.decode(report.replace('\'', '"'))));
+          new DiskSpaceAndCertExpiryCheck.Source(
+              "vol",
+              "disk",
+              "its server",
+              HostDiskSpaceAndCertExpiry.decode(report.replace('\'', '"'))));
     }
     List<ProblemCode> codes = new ArrayList<>();
-    ResourceCheck.find(sources, Instant.EPOCH, finding -> codes.add(finding.key().code()));
+    DiskSpaceAndCertExpiryCheck.find(
+        sources, Instant.EPOCH, finding -> codes.add(finding.key().code()));
     return codes;
   }
 

@@ -38,8 +38,8 @@ class NodeAddressRegistryTest {
     var record =
         new NodeAddressRegistry.NodeRecord(
             "h1", List.of("nbds://192.0.2.1:10809"), List.of("nbds://192.0.2.1:10810/sdb"));
-    assertThat(VersionedJson.encode(record)).isEqualTo(RECORD);
-    assertThat(VersionedJson.decode(RECORD, NodeAddressRegistry.NodeRecord.class))
+    assertThat(VersionedJsonCodec.encode(record)).isEqualTo(RECORD);
+    assertThat(VersionedJsonCodec.decode(RECORD, NodeAddressRegistry.NodeRecord.class))
         .isEqualTo(record);
   }
 
@@ -47,7 +47,8 @@ class NodeAddressRegistryTest {
   void aTruncatedRecordIsRefused() {
     for (int length = 0; length < RECORD.strip().length(); length++) {
       String text = RECORD.substring(0, length);
-      assertThatThrownBy(() -> VersionedJson.decode(text, NodeAddressRegistry.NodeRecord.class))
+      assertThatThrownBy(
+              () -> VersionedJsonCodec.decode(text, NodeAddressRegistry.NodeRecord.class))
           .isInstanceOf(IOException.class);
     }
   }

@@ -7,7 +7,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockDeviceContract;
 import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.block.FencingDevice;
+import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -103,7 +103,7 @@ class MeteredDeviceTest {
     var metered = new MeteredDisk(new SimDisk("disk", 1 << 20), Env.system().ticker(), closed::add);
 
     assertThat(metered.isConnected()).isTrue();
-    assertThat(metered.fence(Map.of(1, 1L))).isEqualTo(FencingDevice.Fence.NOT_POSSIBLE);
+    assertThat(metered.fence(Map.of(1, 1L))).isEqualTo(FenceableDevice.Fence.NOT_POSSIBLE);
     metered.close();
 
     assertThat(closed).containsExactly(metered);

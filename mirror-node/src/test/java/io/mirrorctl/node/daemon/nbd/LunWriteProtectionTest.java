@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -44,7 +44,11 @@ class LunWriteProtectionTest {
 
   private void export(String name) {
     claims.export(
-        VOL, name, new SimDisk("disk", 1 << 20), AttachLock.ofThisProcess(), Optional.empty());
+        VOL,
+        name,
+        new SimDisk("disk", 1 << 20),
+        ExclusiveClientAttachLock.ofThisProcess(),
+        Optional.empty());
   }
 
   private Path socket() {
@@ -86,7 +90,7 @@ class LunWriteProtectionTest {
 
   @Test
   void anAttachedArrayIsToBeDetachedFirst() throws IOException {
-    var host = new AttachLock.Client(new UUID(1, 1), "h1");
+    var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     NbdDevice device = NbdDevice.attach(uri(), NbdClientConfig.DEFAULT, host, false, Env.system());
     assertThatThrownBy(() -> claims.claim(VOL))
         .hasMessageContaining("host h1 has attached it: run mirrorctl detach vol there");

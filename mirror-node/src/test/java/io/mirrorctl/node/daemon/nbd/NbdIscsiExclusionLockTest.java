@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.server.WriterLock.Answer;
+import io.mirrorctl.nbd.server.ExportWriteAccessLock.Answer;
 import io.mirrorctl.node.daemon.arrays.ArrayUser;
 import java.nio.file.Path;
 import java.util.ArrayList;

@@ -42,7 +42,7 @@ class HealthWhileJoiningTest {
           Thread.ofPlatform()
               .start(() -> {
                 try {
-                  Node.start(config, Env.system(), unwanted::get).close();
+                  NodeDaemon.start(config, Env.system(), unwanted::get).close();
                 } catch (IOException | InterruptedException e) {
                   // The node was told to abandon the join.
                 }

@@ -64,13 +64,13 @@ class InterruptedStartTest {
         ClusterConfig.of("c", name, zookeeper.connectString()).withArbiter(arbiter));
   }
 
-  private static boolean isUp(Node by, String node) throws IOException {
+  private static boolean isUp(NodeDaemon by, String node) throws IOException {
     return by.ask(new NodeRequest.Members()).nodes().stream()
         .anyMatch(member -> member.name().equals(node) && member.state().equals("up"));
   }
 
   /** Tries to eject the node. Called periodically while the node starts. */
-  private boolean eject(Node by, String node) {
+  private boolean eject(NodeDaemon by, String node) {
     try {
       if (ejections.get() < TIMES && isUp(by, node)) {
         var _ = by.ask(new NodeRequest.Eject(node, false));
@@ -92,9 +92,9 @@ class InterruptedStartTest {
     var vol = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        Node stays = Node.start(config(zookeeper, "stays"), Env.system());
-        Node starts =
-            Node.start(
+        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system());
+        NodeDaemon starts =
+            NodeDaemon.start(
                 config(zookeeper, "starts").withArrays(vol),
                 Env.system(),
                 () -> eject(stays, "starts"))) {
@@ -114,7 +114,7 @@ class InterruptedStartTest {
     var clock = new ShiftedClock();
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        Node stays = Node.start(config(zookeeper, "stays"), Env.system())) {
+        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
       NodeConfig starts = config(zookeeper, "starts").withArrays(array());
       BooleanSupplier meanwhile =
           () -> {
@@ -125,7 +125,7 @@ class InterruptedStartTest {
             }
             return unwanted;
           };
-      assertThatThrownBy(() -> Node.start(starts, clock.env(), meanwhile).close())
+      assertThatThrownBy(() -> NodeDaemon.start(starts, clock.env(), meanwhile).close())
           .isInstanceOf(IOException.class)
           .hasMessageContainingAll("an operator asked for it", "has stopped, so start it again")
           .hasMessageNotContainingAny("come back", "trying to rejoin");
@@ -137,7 +137,7 @@ class InterruptedStartTest {
    * Reports the other node as unreachable and waits until it is out of the cluster. Returns false
    * if it was not up.
    */
-  private static boolean accuse(Node by, String node) {
+  private static boolean accuse(NodeDaemon by, String node) {
     try {
       if (!isUp(by, node)) {
         return false;
@@ -157,7 +157,7 @@ class InterruptedStartTest {
     var accused = new AtomicBoolean();
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        Node stays = Node.start(config(zookeeper, "stays", "exit 0"), Env.system())) {
+        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays", "exit 0"), Env.system())) {
       NodeConfig starts = config(zookeeper, "starts", "exit 1").withArrays(array());
       BooleanSupplier meanwhile =
           () -> {
@@ -166,7 +166,7 @@ class InterruptedStartTest {
             }
             return false;
           };
-      assertThatThrownBy(() -> Node.start(starts, Env.system(), meanwhile).close())
+      assertThatThrownBy(() -> NodeDaemon.start(starts, Env.system(), meanwhile).close())
           .hasMessageContaining("this node lost the arbitration");
       assertThat(accused).isTrue();
     }
@@ -179,7 +179,7 @@ class InterruptedStartTest {
     return NodeRequest.Assemble.of(name, List.of(first.toString(), disk));
   }
 
-  private static void write(Node node, int value) throws IOException {
+  private static void write(NodeDaemon node, int value) throws IOException {
     try (BlockDevice device = node.device("vol")) {
       device.write(0, ByteBuffer.wrap(block(PLACE, value)), WriteOption.NONE);
       device.flush();
@@ -201,7 +201,7 @@ class InterruptedStartTest {
     return block;
   }
 
-  private static void awaitInSync(Node node) throws IOException {
+  private static void awaitInSync(NodeDaemon node) throws IOException {
     var _ =
         node.ask(
             new NodeRequest.Wait(
@@ -247,7 +247,7 @@ class InterruptedStartTest {
         var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
         var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        Node stays = Node.start(config(zookeeper, "stays"), Env.system())) {
+        NodeDaemon stays = NodeDaemon.start(config(zookeeper, "stays"), Env.system())) {
       exports.add("b", disk, "");
       var _ = stays.ask(vol);
       var _ = stays.ask(new NodeRequest.Fail("vol", vol.disks().getLast()));
@@ -273,8 +273,8 @@ class InterruptedStartTest {
               throw new UncheckedIOException(e);
             }
           };
-      try (Node starts =
-          Node.start(
+      try (NodeDaemon starts =
+          NodeDaemon.start(
               config(zookeeper, "starts").withArrays(vol, other).withDiskTimeout(Duration.ZERO),
               Env.system(),
               meanwhile)) {

@@ -6,10 +6,10 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
-import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.BlockedOperation;
-import io.mirrorctl.node.daemon.arrays.AnnouncedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import java.util.ArrayList;
 import java.util.List;
@@ -66,8 +66,8 @@ class WaitChainBuilderTest {
         Optional.empty());
   }
 
-  private static ArrayLocks.Entry granted(String resource, int slot, String mode) {
-    return new ArrayLocks.Entry(
+  private static ArrayLockReport.Entry granted(String resource, int slot, String mode) {
+    return new ArrayLockReport.Entry(
         resource,
         slot,
         Optional.of("n" + (slot + 1)),
@@ -81,8 +81,9 @@ class WaitChainBuilderTest {
         List.of());
   }
 
-  private static ArrayLocks.Entry waits(String resource, int slot, long millis, String... behind) {
-    return new ArrayLocks.Entry(
+  private static ArrayLockReport.Entry waits(
+      String resource, int slot, long millis, String... behind) {
+    return new ArrayLockReport.Entry(
         resource,
         slot,
         Optional.of("n" + (slot + 1)),
@@ -96,14 +97,14 @@ class WaitChainBuilderTest {
         List.of(behind));
   }
 
-  private static WaitSnapshot.Shared shared(ArrayLocks.Entry... locks) {
-    return new WaitSnapshot.Shared(
-        0, NODES, Optional.of(new ArrayLocks("m", "md-x", 3, List.of(locks))), List.of());
+  private static WaitChainInputSnapshot.Shared shared(ArrayLockReport.Entry... locks) {
+    return new WaitChainInputSnapshot.Shared(
+        0, NODES, Optional.of(new ArrayLockReport("m", "md-x", 3, List.of(locks))), List.of());
   }
 
-  private static WaitSnapshot.ArraySnapshot array(
-      long clients, List<ArrayWait> inside, Optional<WaitSnapshot.Shared> shared) {
-    return new WaitSnapshot.ArraySnapshot(
+  private static WaitChainInputSnapshot.ArraySnapshot array(
+      long clients, List<ArrayWait> inside, Optional<WaitChainInputSnapshot.Shared> shared) {
+    return new WaitChainInputSnapshot.ArraySnapshot(
         "m",
         clients == 0 ? Optional.empty() : Optional.of(new InFlightRequests.Oldest(3, clients)),
         inside,
@@ -115,20 +116,21 @@ class WaitChainBuilderTest {
         shared);
   }
 
-  private static WaitSnapshot sources(Optional<ClusterSnapshot> cluster) {
-    return new WaitSnapshot("n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
+  private static WaitChainInputSnapshot sources(Optional<ClusterSnapshot> cluster) {
+    return new WaitChainInputSnapshot(
+        "n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
   }
 
-  private static WaitSnapshot sources(
+  private static WaitChainInputSnapshot sources(
       Optional<ClusterSnapshot> cluster,
-      WaitSnapshot.ArraySnapshot array,
-      WaitSnapshot.Command... commands) {
-    return new WaitSnapshot(
+      WaitChainInputSnapshot.ArraySnapshot array,
+      WaitChainInputSnapshot.Command... commands) {
+    return new WaitChainInputSnapshot(
         "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands));
   }
 
   /** Returns one line per waiter, with its causes indented below it. */
-  private static List<String> render(WaitSnapshot seen) {
+  private static List<String> render(WaitChainInputSnapshot seen) {
     List<String> lines = new ArrayList<>();
     WaitChainBuilder.of(seen).forEach(waiter -> tell(waiter, "", lines));
     return lines;
@@ -157,7 +159,7 @@ class WaitChainBuilderTest {
                         900,
                         List.of(new ArrayWait.BitmapWritesInFlight(3, 800)),
                         Optional.of(shared(waits("token", 1, 900, "n1")))),
-                    new WaitSnapshot.Command(
+                    new WaitChainInputSnapshot.Command(
                         "fail m /b", Optional.of("m"), Optional.empty(), 900))))
         .isEmpty();
   }
@@ -195,8 +197,10 @@ class WaitChainBuilderTest {
                     0,
                     List.of(),
                     Optional.of(shared(granted("token", 1, "EX"), waits("token", 0, 4000, "n2")))),
-                new WaitSnapshot.Command("fail m /b", Optional.of("m"), Optional.empty(), 4100),
-                new WaitSnapshot.Command("remove m /b", Optional.of("m"), Optional.empty(), 2000)));
+                new WaitChainInputSnapshot.Command(
+                    "fail m /b", Optional.of("m"), Optional.empty(), 4100),
+                new WaitChainInputSnapshot.Command(
+                    "remove m /b", Optional.of("m"), Optional.empty(), 2000)));
 
     assertThat(told)
         .containsExactly(
@@ -240,7 +244,9 @@ class WaitChainBuilderTest {
                 array(
                     2000,
                     List.of(),
-                    Optional.of(new WaitSnapshot.Shared(0, NODES, Optional.empty(), List.of())))));
+                    Optional.of(
+                        new WaitChainInputSnapshot.Shared(
+                            0, NODES, Optional.empty(), List.of())))));
 
     assertThat(told)
         .containsExactly(
@@ -271,13 +277,14 @@ class WaitChainBuilderTest {
 
   @Test
   void aSlotThatIsNotTakenOverSaysWhyNot() {
-    WaitSnapshot.Shared shared =
-        new WaitSnapshot.Shared(
+    WaitChainInputSnapshot.Shared shared =
+        new WaitChainInputSnapshot.Shared(
             0,
             NODES,
-            Optional.of(new ArrayLocks("m", "md-x", 4, List.of(waits("token", 0, 3000, "n3")))),
+            Optional.of(
+                new ArrayLockReport("m", "md-x", 4, List.of(waits("token", 0, 3000, "n3")))),
             List.of(
-                new WaitSnapshot.SlotAwaitingTakeover(
+                new WaitChainInputSnapshot.SlotAwaitingTakeover(
                     1, "n2", 5000, Optional.of("disk x is away"))));
 
     assertThat(
@@ -293,14 +300,14 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskThatDoesNotAnswerIsNamedOnceBelowWhatItHoldsUp() {
-    WaitSnapshot.ArraySnapshot array =
-        new WaitSnapshot.ArraySnapshot(
+    WaitChainInputSnapshot.ArraySnapshot array =
+        new WaitChainInputSnapshot.ArraySnapshot(
             "m",
             Optional.of(new InFlightRequests.Oldest(2, 7000)),
             List.of(new ArrayWait.BitmapWritesInFlight(2, 7500)),
             List.of(
-                new WaitSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
-                new WaitSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
+                new WaitChainInputSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
+                new WaitChainInputSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
             List.of("/a"),
             Optional.empty(),
             false,
@@ -321,8 +328,8 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskInWhosePlaceAnotherOneAnswersIsNamedWithWhatIsThere() {
-    WaitSnapshot.ArraySnapshot array =
-        new WaitSnapshot.ArraySnapshot(
+    WaitChainInputSnapshot.ArraySnapshot array =
+        new WaitChainInputSnapshot.ArraySnapshot(
             "m",
             Optional.of(new InFlightRequests.Oldest(2, 7000)),
             List.of(new ArrayWait.OtherDisk("/b", "a member of web", 7500)),
@@ -382,13 +389,13 @@ class WaitChainBuilderTest {
 
   @Test
   void anArrayOutOfUseAndAPausedCopyAreWaitsToo() {
-    WaitSnapshot seen =
-        new WaitSnapshot(
+    WaitChainInputSnapshot seen =
+        new WaitChainInputSnapshot(
             "n1",
             Optional.of(out(8000)),
             Optional.empty(),
             List.of(
-                new WaitSnapshot.ArraySnapshot(
+                new WaitChainInputSnapshot.ArraySnapshot(
                     "own",
                     Optional.empty(),
                     List.of(),
@@ -423,15 +430,16 @@ class WaitChainBuilderTest {
 
   @Test
   void aStopSaysWhichDiskItWaitsFor() {
-    WaitSnapshot seen =
-        new WaitSnapshot(
+    WaitChainInputSnapshot seen =
+        new WaitChainInputSnapshot(
             "n1",
             Optional.empty(),
             Optional.empty(),
             List.of(),
             List.of(),
             List.of(
-                new WaitSnapshot.Command("stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
+                new WaitChainInputSnapshot.Command(
+                    "stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
 
     assertThat(render(seen))
         .containsExactly(
@@ -441,8 +449,8 @@ class WaitChainBuilderTest {
 
   @Test
   void anUnresponsiveMembershipServiceIsReported() {
-    WaitSnapshot seen =
-        new WaitSnapshot(
+    WaitChainInputSnapshot seen =
+        new WaitChainInputSnapshot(
             "n1",
             Optional.empty(),
             Optional.of("the members: no answer within 5 s"),
@@ -458,16 +466,16 @@ class WaitChainBuilderTest {
 
   @Test
   void aRunningCheckIsNotAWaitButAQueuedOneIs() {
-    WaitSnapshot.Command check =
-        new WaitSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
+    WaitChainInputSnapshot.Command check =
+        new WaitChainInputSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
 
     assertThat(render(sources(Optional.empty(), working("check"), check))).isEmpty();
     assertThat(render(sources(Optional.empty(), working("recovery"), check)))
         .containsExactly("the command check m < n1 to execute it 9000");
   }
 
-  private static WaitSnapshot.ArraySnapshot working(String action) {
-    return new WaitSnapshot.ArraySnapshot(
+  private static WaitChainInputSnapshot.ArraySnapshot working(String action) {
+    return new WaitChainInputSnapshot.ArraySnapshot(
         "m",
         Optional.empty(),
         List.of(),
@@ -481,8 +489,8 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskThatIsToBeFoundHereSaysHowToConfirmIt() {
-    WaitSnapshot.ArraySnapshot searching =
-        new WaitSnapshot.ArraySnapshot(
+    WaitChainInputSnapshot.ArraySnapshot searching =
+        new WaitChainInputSnapshot.ArraySnapshot(
             "m",
             Optional.empty(),
             List.of(),
@@ -490,7 +498,7 @@ class WaitChainBuilderTest {
             List.of("/a"),
             Optional.empty(),
             false,
-            List.of(new AnnouncedDiskLocator.PendingDisk("/dev/x", "1:2:3:4", 6000)),
+            List.of(new PeerAddedDiskLocator.PendingDisk("/dev/x", "1:2:3:4", 6000)),
             Optional.empty());
 
     BlockedOperation waiter = WaitChainBuilder.of(sources(Optional.empty(), searching)).getFirst();

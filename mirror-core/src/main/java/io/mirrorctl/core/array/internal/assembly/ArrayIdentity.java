@@ -37,7 +37,7 @@ public record ArrayIdentity(
   /** Reads the identity from the available members, in the same way as an assembly would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
-    return Assembly.read(
+    return AssembledArrayState.read(
             "", devices, looking, ClusterPort.singleNode(), DiskWatchdog.withoutLimit())
         .identity();
   }
@@ -49,8 +49,8 @@ public record ArrayIdentity(
    * @throws ArrayException with a message that names the missing members
    */
   public static void checkComplete(List<? extends BlockDevice> devices) throws IOException {
-    Assembly _ =
-        Assembly.read(
+    AssembledArrayState _ =
+        AssembledArrayState.read(
             "",
             devices,
             ArrayOptions.DEFAULT.withReadOnly(true),

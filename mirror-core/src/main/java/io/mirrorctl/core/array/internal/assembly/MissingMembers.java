@@ -76,7 +76,7 @@ public record MissingMembers(
                       : ""));
     }
     if (options.run()) {
-      return List.of(AssemblyNotices.WITHOUT + described());
+      return List.of(ArrayAssemblyWarnings.WITHOUT + described());
     }
     throw ArrayException.refused(
             replaced.isEmpty()

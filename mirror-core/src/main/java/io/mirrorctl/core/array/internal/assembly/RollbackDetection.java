@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -15,15 +15,15 @@ import java.util.stream.IntStream;
 
 /**
  * A detector for disks of an array that were rolled back to an older state, such as a snapshot. The
- * detector compares the {@link WriteTraceCounter} counter of each bitmap slot, because event counts
- * increase only when the array starts and stops.
+ * detector compares the {@link RollbackDetectionCounter} counter of each bitmap slot, because event
+ * counts increase only when the array starts and stops.
  *
  * <p>A rollback is not detected if the older state dates from the period between the last trace
  * update and a crash, which is at most 5 s. The chunks written in that period are dirty and are
  * resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
  */
 public final class RollbackDetection {
-  private final Map<CandidateDisk, List<WriteTraceCounter>> bySlot = new HashMap<>();
+  private final Map<CandidateDisk, List<RollbackDetectionCounter>> bySlot = new HashMap<>();
 
   /** Reads the traces of all slots of these disks. */
   public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
@@ -35,7 +35,7 @@ public final class RollbackDetection {
   }
 
   private void add(CandidateDisk candidate) throws IOException {
-    List<WriteTraceCounter> found = new ArrayList<>();
+    List<RollbackDetectionCounter> found = new ArrayList<>();
     for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
       found.add(read(candidate, slot));
     }
@@ -46,26 +46,27 @@ public final class RollbackDetection {
    * Reads one trace. An unreadable trace counts as absent, because an array does not need traces to
    * start.
    */
-  private static WriteTraceCounter read(CandidateDisk candidate, int slot) throws IOException {
+  private static RollbackDetectionCounter read(CandidateDisk candidate, int slot)
+      throws IOException {
     try {
       return candidate.metadata().readTrace(candidate.device(), slot);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM) {
-        return WriteTraceCounter.NONE;
+        return RollbackDetectionCounter.NONE;
       }
       throw e;
     }
   }
 
   /** Returns the highest trace of a slot on any disk, so that no trace value is reused. */
-  WriteTraceCounter last(int slot) {
+  RollbackDetectionCounter last(int slot) {
     return bySlot.values().stream()
         .map(found -> of(found, slot))
-        .reduce(WriteTraceCounter.NONE, WriteTraceCounter::max);
+        .reduce(RollbackDetectionCounter.NONE, RollbackDetectionCounter::max);
   }
 
-  private static WriteTraceCounter of(List<WriteTraceCounter> found, int slot) {
-    return slot < found.size() ? found.get(slot) : WriteTraceCounter.NONE;
+  private static RollbackDetectionCounter of(List<RollbackDetectionCounter> found, int slot) {
+    return slot < found.size() ? found.get(slot) : RollbackDetectionCounter.NONE;
   }
 
   /**
@@ -115,12 +116,12 @@ public final class RollbackDetection {
   }
 
   private boolean isTraced(CandidateDisk candidate) {
-    return bySlot.get(candidate).stream().anyMatch(WriteTraceCounter::isKnown);
+    return bySlot.get(candidate).stream().anyMatch(RollbackDetectionCounter::isKnown);
   }
 
   private boolean isOlderInAnySlot(CandidateDisk one, CandidateDisk other) {
-    List<WriteTraceCounter> own = bySlot.get(one);
-    List<WriteTraceCounter> others = bySlot.get(other);
+    List<RollbackDetectionCounter> own = bySlot.get(one);
+    List<RollbackDetectionCounter> others = bySlot.get(other);
     return IntStream.range(0, Math.min(own.size(), others.size()))
         .anyMatch(slot -> own.get(slot).isOlderThan(others.get(slot)));
   }
@@ -137,11 +138,11 @@ public final class RollbackDetection {
    * older disk's state. This is the case if none of those bits has been cleared.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
-    List<WriteTraceCounter> own = bySlot.get(older);
-    List<WriteTraceCounter> others = bySlot.get(current);
+    List<RollbackDetectionCounter> own = bySlot.get(older);
+    List<RollbackDetectionCounter> others = bySlot.get(current);
     boolean isTraced = isTraced(older);
     for (int slot = 0; slot < others.size(); slot++) {
-      WriteTraceCounter mine = of(own, slot);
+      RollbackDetectionCounter mine = of(own, slot);
       if (isTraced && mine.number() < others.get(slot).cleared()) {
         return false;
       }

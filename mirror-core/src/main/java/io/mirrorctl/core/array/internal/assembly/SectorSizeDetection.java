@@ -6,9 +6,9 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.member.SectorSize.Source;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
-import io.mirrorctl.core.format.WriteTraceCounter;
 import java.time.Instant;
 import java.time.temporal.ChronoField;
 import java.util.Comparator;
@@ -52,7 +52,7 @@ final class SectorSizeDetection {
    *
    * @param trace the latest trace in the array's bitmap
    */
-  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, WriteTraceCounter trace) {
+  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, RollbackDetectionCounter trace) {
     Superblock freshest = plan.freshest();
     boolean createdByUs = hasMicroseconds(freshest.ctimeInstant());
     boolean updatedByUs = inSync(plan).anyMatch(own -> hasMicroseconds(own.utimeInstant()));

@@ -1,8 +1,8 @@
 /**
  * Determines which array a list of stopped disks forms, and which of the disks hold current data.
  *
- * <p>{@link Assembly} reads the disks, and {@link AssemblyPlan} assigns their roles. {@link
- * MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing,
+ * <p>{@link AssembledArrayState} reads the disks, and {@link AssemblyPlan} assigns their roles.
+ * {@link MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing,
  * diverged and outdated members. {@link ArrayIdentity} holds the properties that nodes compare
  * before they share an array.
  *

@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.atomic;
 import static io.mirrorctl.core.array.internal.member.IoTask.uninterruptibly;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
-import io.mirrorctl.core.array.internal.io.AtomicWriter;
+import io.mirrorctl.core.array.internal.io.AtomicWriteExecutor;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.UnfinishedWriteException;
@@ -32,19 +32,19 @@ import java.util.Optional;
  * fails. An atomic write therefore fails on a block that no member can read, until an ordinary
  * write has rewritten that block.
  */
-public final class AtomicWrites implements AtomicWriter {
+public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /**
    * A lease that is always valid. An atomic write that has started uses this lease, so that the
    * write continues even if its client disconnects.
    */
-  private static final ClientLease BEGUN = new ClientLease(() -> true);
+  private static final ClientLivenessLease BEGUN = new ClientLivenessLease(() -> true);
 
   private final RedoAreaReservation redo;
   private final String name;
   private final RangeLock ranges;
-  private final ArrayHalt halt;
+  private final ArrayIoHalter halt;
   private final ClusterPort cluster;
   private final Env env;
   private final ArrayIoPath data;
@@ -55,7 +55,7 @@ public final class AtomicWrites implements AtomicWriter {
       RedoAreaReservation redo,
       String name,
       RangeLock ranges,
-      ArrayHalt halt,
+      ArrayIoHalter halt,
       ClusterPort cluster,
       Env env,
       ArrayIoPath data) {
@@ -132,7 +132,7 @@ public final class AtomicWrites implements AtomicWriter {
       data.read(start, old, true);
       block.put(RedoArea.BLOCK_BYTES, old.flip(), 0, span);
       block.put(RedoArea.BLOCK_BYTES + skip, from, from.position(), from.remaining());
-      ClientLease.check();
+      ClientLivenessLease.check();
       Void _ =
           BEGUN.run(() -> {
             write(place, start, block, old);

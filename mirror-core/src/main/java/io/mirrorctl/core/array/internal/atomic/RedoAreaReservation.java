@@ -6,13 +6,13 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.RedoArea;
-import io.mirrorctl.core.format.RedoCodec;
+import io.mirrorctl.core.format.RedoRecordCodec;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -37,7 +37,7 @@ public final class RedoAreaReservation {
 
   private final ArrayAccessMode access;
   private final BitmapKind kind;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final RangeLock ranges;
   private final WriteIntentBitmap bitmap;
   private final SuperblockWriter superblocks;
@@ -53,7 +53,7 @@ public final class RedoAreaReservation {
       ArrayAccessMode access,
       UUID uuid,
       BitmapKind kind,
-      MemberChanges members,
+      MemberSetManager members,
       RangeLock ranges,
       WriteIntentBitmap bitmap,
       SuperblockWriter superblocks,
@@ -107,7 +107,7 @@ public final class RedoAreaReservation {
     long at = RedoArea.labelAt(data.wholeBytes());
     return at <= 0
         ? Optional.empty()
-        : RedoCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
+        : RedoRecordCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
   }
 
   /** Hides the area, which contains no client data, from clients. */
@@ -283,7 +283,7 @@ public final class RedoAreaReservation {
   private void label(RedoArea where, boolean isThere) throws IOException {
     ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
     if (isThere) {
-      RedoCodec.encodeInto(label, where, uuid);
+      RedoRecordCodec.encodeInto(label, where, uuid);
     }
     data.continueWrite(where.label(), label);
   }

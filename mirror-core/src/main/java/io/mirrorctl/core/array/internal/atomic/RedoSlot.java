@@ -6,8 +6,8 @@ import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.RedoArea;
-import io.mirrorctl.core.format.RedoCodec;
 import io.mirrorctl.core.format.RedoEntry;
+import io.mirrorctl.core.format.RedoRecordCodec;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Optional;
@@ -48,7 +48,7 @@ final class RedoSlot {
   void put(ByteBuffer block, long offset, long nowMillis) throws IOException {
     ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, block.limit() - RedoArea.BLOCK_BYTES);
     var entry = new RedoEntry(offset, written.remaining(), nowMillis, hash(written));
-    RedoCodec.encodeInto(block.duplicate().position(0), entry, number, array);
+    RedoRecordCodec.encodeInto(block.duplicate().position(0), entry, number, array);
     data.continueWrite(area.place(number), block.duplicate().position(0));
   }
 
@@ -62,7 +62,7 @@ final class RedoSlot {
    */
   SectorRange target() throws IOException {
     ByteBuffer block = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
-    return RedoCodec.entry(block, number, area, array)
+    return RedoRecordCodec.entry(block, number, area, array)
         .map(entry -> SectorRange.coveringBytes(entry.offset(), entry.length()))
         .orElse(new SectorRange(0, 0));
   }
@@ -94,7 +94,7 @@ final class RedoSlot {
 
   private void read(WriteHandler use, boolean forAll) throws IOException {
     ByteBuffer head = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
-    Optional<RedoEntry> entry = RedoCodec.entry(head.duplicate(), number, area, array);
+    Optional<RedoEntry> entry = RedoRecordCodec.entry(head.duplicate(), number, area, array);
     if (entry.isEmpty()) {
       return;
     }

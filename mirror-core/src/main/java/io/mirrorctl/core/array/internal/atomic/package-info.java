@@ -2,8 +2,9 @@
  * Writes that take effect entirely or not at all, even after a crash.
  *
  * <p>{@link AtomicWrites} first stores each write in a {@link RedoSlot} of the area that {@link
- * RedoAreaReservation} hides at the end of the array. {@link RedoReplay} completes interrupted
- * writes at assembly, and {@link RedoTakeover} completes those of a dead node.
+ * RedoAreaReservation} hides at the end of the array. {@link AtomicWriteCrashRecovery} completes
+ * interrupted writes at assembly, and {@link DeadNodeAtomicWriteReplayer} completes those of a dead
+ * node.
  *
  * <p>Not API: may change in any release.
  */

@@ -4,22 +4,22 @@ import static io.mirrorctl.core.format.ChecksumArea.MAX_VALUES_PER_PAGE;
 
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ChecksumControl;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Checksums.Status;
 import io.mirrorctl.core.array.Checksums.Verify;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.CommandLock;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
@@ -52,17 +52,17 @@ import java.util.stream.IntStream;
  * and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while
  * their I/O is paused.
  */
-public final class ArrayChecksums implements ChecksumControl {
+public final class ArrayChecksums implements PeerChecksumRequestHandler {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
 
   private final ArrayAccessMode access;
   private final UUID uuid;
   private final BitmapKind kind;
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final RangeLock ranges;
-  private final SyncThreadGate syncGate;
-  private final CommandLock commands;
+  private final ResyncThreadCoordinator syncGate;
+  private final AdminCommandLock commands;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
@@ -73,7 +73,7 @@ public final class ArrayChecksums implements ChecksumControl {
   private final CorruptionReporter wrongData;
   private final DamageLog damage;
   private final MemberCopyReconciler reconciler;
-  private final ChecksumMaintenance work;
+  private final BackgroundChecksumUpdater work;
   private volatile Optional<ChecksumComponents> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
@@ -84,11 +84,11 @@ public final class ArrayChecksums implements ChecksumControl {
       ArrayAccessMode access,
       UUID uuid,
       BitmapKind kind,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
-      SyncThreadGate syncGate,
-      CommandLock commands,
+      ResyncThreadCoordinator syncGate,
+      AdminCommandLock commands,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       SuperblockWriter superblocks,
@@ -121,7 +121,7 @@ public final class ArrayChecksums implements ChecksumControl {
             env);
     this.reconciler = new MemberCopyReconciler(bitmap, damage, cluster.isShared());
     this.wrongData = new CorruptionReporter(access.name(), events, env.ticker(), damage);
-    this.work = new ChecksumMaintenance(bitmap, cluster, this);
+    this.work = new BackgroundChecksumUpdater(bitmap, cluster, this);
   }
 
   public Optional<ChecksumComponents> kept() {
@@ -145,7 +145,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /** Implements {@link Checksums#work}. */
-  public ChecksumMaintenance work() {
+  public BackgroundChecksumUpdater work() {
     return work;
   }
 

@@ -6,8 +6,8 @@ import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.ChecksumTable;
@@ -43,7 +43,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   private final ChecksumTable table;
   private final ChecksumStorage storage;
   private final Executor io;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
   private final UUID uuid;
   private final int ownSlot;
@@ -67,7 +67,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   ChecksumAreaRelocator(
       ChecksumComponents kept,
       Executor io,
-      MemberChanges members,
+      MemberSetManager members,
       MemberWriteDispatcher writes,
       UUID uuid,
       int ownSlot,

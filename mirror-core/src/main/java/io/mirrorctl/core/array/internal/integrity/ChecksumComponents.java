@@ -12,7 +12,7 @@ public record ChecksumComponents(
     ChecksumStorage storage,
     ChecksumWriter keeper,
     ChecksumLookup lookup,
-    ChecksumCoverage coverage,
+    ChecksumCoverageTracker coverage,
     ClusteredReadVerifier sharedReads,
     ChecksumVerifier verifier) {
 

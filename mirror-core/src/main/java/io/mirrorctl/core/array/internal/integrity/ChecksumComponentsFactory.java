@@ -5,8 +5,8 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -32,28 +32,28 @@ public final class ChecksumComponentsFactory {
 
   private final ArrayAccessMode access;
   private final UUID uuid;
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage slotStorage;
   private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
-  private final MemberImages.Reader images;
+  private final MemberRangeBuffers.Reader images;
 
   public ChecksumComponentsFactory(
       ArrayAccessMode access,
       UUID uuid,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage slotStorage,
       DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
-      MemberImages.Reader images) {
+      MemberRangeBuffers.Reader images) {
     this.access = access;
     this.uuid = uuid;
     this.members = members;
@@ -96,12 +96,12 @@ public final class ChecksumComponentsFactory {
             pages.writeLock(),
             hints::evict),
         lookup,
-        new ChecksumCoverage(cluster.slot(), table, storage, hints),
+        new ChecksumCoverageTracker(cluster.slot(), table, storage, hints),
         new ClusteredReadVerifier(
             table,
             storage,
             hints,
-            new MemberComparison(members, gate, env.io()),
+            new LocklessMirrorComparison(members, gate, env.io()),
             new ChecksumPageReadThrottle(ticker)),
         new ChecksumVerifier(
             access, members, gate, writes, bitmap, cluster, images, lookup, wrongData));

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.integrity;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.io.DataVerifier;
+import io.mirrorctl.core.array.internal.io.DataIntegrityHook;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
@@ -33,7 +33,7 @@ import java.util.Optional;
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
-public final class ChecksumIoInterceptor implements DataVerifier {
+public final class ChecksumIoInterceptor implements DataIntegrityHook {
   private final RangeLock ranges;
   private final ClusterPort cluster;
   private final ArrayChecksums checksums;

@@ -2,10 +2,10 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
-import io.mirrorctl.core.array.ChecksumControl;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
@@ -33,7 +33,7 @@ import java.util.stream.LongStream;
  */
 public final class ChecksumLookup {
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
 
@@ -51,7 +51,7 @@ public final class ChecksumLookup {
    * @param readingPages the lock that prevents pages from being written
    */
   ChecksumLookup(
-      MemberChanges members,
+      MemberSetManager members,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
@@ -139,7 +139,7 @@ public final class ChecksumLookup {
     }
   }
 
-  /** Implements {@link ChecksumControl#writtenBlocks}. */
+  /** Implements {@link PeerChecksumRequestHandler#writtenBlocks}. */
   BitSet writtenBlocks(long first, int count) {
     SectorRange range = SectorRange.coveringBytes(first * BLOCK_BYTES, (long) count * BLOCK_BYTES);
     BlockChecksums valid = BlockChecksums.none(range);

@@ -8,9 +8,9 @@ import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -45,14 +45,14 @@ import java.util.function.Supplier;
  * from all in-sync members, because any one member may have lost a write. The area is written to
  * all members that receive writes.
  *
- * <p>Threading: any thread that is not inside the {@link IoGate}.
+ * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
  */
 final class ChecksumStorage {
   /** The maximum number of blocks in one read or write. */
   static final int MAX_BLOCKS = 256;
 
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final DiskIdentityMonitor expected;
@@ -65,13 +65,13 @@ final class ChecksumStorage {
   /**
    * Creates the storage for an array's checksums.
    *
-   * @param area supplies the current area, which changes only while the {@link IoGate} has paused
-   *     all I/O
+   * @param area supplies the current area, which changes only while the {@link MemberIoQuiesceGate}
+   *     has paused all I/O
    */
   ChecksumStorage(
       UUID uuid,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       DiskIdentityMonitor expected,
@@ -98,7 +98,7 @@ final class ChecksumStorage {
 
   /**
    * Discards all later writes, because the checksum area may be reused for client data. The caller
-   * must have paused all I/O with the {@link IoGate}.
+   * must have paused all I/O with the {@link MemberIoQuiesceGate}.
    */
   void close() {
     closed = true;
@@ -106,7 +106,7 @@ final class ChecksumStorage {
 
   /**
    * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link
-   * IoGate}.
+   * MemberIoQuiesceGate}.
    */
   static List<Label> labels(UUID uuid, int slots, MemberSet set) {
 

@@ -8,13 +8,13 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.io.ReadRepairDataCheck;
+import io.mirrorctl.core.array.internal.io.ReadRepairDataVerifier;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -54,25 +54,25 @@ import java.util.function.Predicate;
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
  * resync window.
  */
-public final class ChecksumVerifier implements ReadRepairDataCheck {
+public final class ChecksumVerifier implements ReadRepairDataVerifier {
   private final ArrayAccessMode access;
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
-  private final MemberImages.Reader reader;
+  private final MemberRangeBuffers.Reader reader;
   private final ChecksumLookup lookup;
   private final CorruptionReporter wrongData;
 
   ChecksumVerifier(
       ArrayAccessMode access,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
-      MemberImages.Reader reader,
+      MemberRangeBuffers.Reader reader,
       ChecksumLookup lookup,
       CorruptionReporter wrongData) {
     this.access = access;
@@ -95,7 +95,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
   public record Evaluation(BlockChecksums values, SortedMap<Long, List<MirrorLeg>> wrong) {}
 
   /** Compares the copies with the valid checksums. */
-  public Evaluation evaluate(MemberImages copies) throws IOException {
+  public Evaluation evaluate(MemberRangeBuffers copies) throws IOException {
     BlockChecksums values = lookup.authoritative(copies.range(), false);
     if (cluster.isShared() && !copies.mismatches(values).isEmpty()) {
       values = lookup.authoritative(copies.range(), true);
@@ -104,13 +104,13 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
   }
 
   /** Reads a range of at most {@code ReadBalancingStrategy.UNIT_BYTES} from all in-sync members. */
-  MemberImages read(SectorRange range) throws IOException {
+  MemberRangeBuffers read(SectorRange range) throws IOException {
     return reader.read(range, false);
   }
 
   /** Verifies and repairs a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. */
   void repair(SectorRange range) throws IOException {
-    try (MemberImages copies = read(range)) {
+    try (MemberRangeBuffers copies = read(range)) {
       if (!copies.mismatches(lookup.expected(range)).isEmpty()) {
         repair(copies, evaluate(copies));
       }
@@ -121,7 +121,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
    * Repairs corrupt blocks in the in-memory copies and, unless the array is read-only, on the
    * members.
    */
-  public void repair(MemberImages copies, Evaluation evaluation) throws IOException {
+  public void repair(MemberRangeBuffers copies, Evaluation evaluation) throws IOException {
     Map<Long, ByteBuffer> correct = new HashMap<>();
     for (long block : evaluation.wrong().keySet()) {
       correctCopy(block, copies.copiesOf(block), evaluation.values().get(block))
@@ -130,11 +130,13 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
     LongPredicate isUnresolved =
         block -> evaluation.wrong().containsKey(block) && !correct.containsKey(block);
     for (SectorRange run :
-        ChecksumBlockUnits.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
+        ChecksumBlockSectorConverter.where(copies.range(), isUnresolved.and(copies::areEqualAt))
+            .ranges()) {
       wrongData.unresolved(run, false);
     }
     for (SectorRange run :
-        ChecksumBlockUnits.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
+        ChecksumBlockSectorConverter.where(
+                copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
             .ranges()) {
       wrongData.unresolved(run, true);
     }
@@ -200,7 +202,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
   public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
     long block = offset / BLOCK_BYTES;
-    SectorRange range = ChecksumBlockUnits.sectorsOf(block);
+    SectorRange range = ChecksumBlockSectorConverter.sectorsOf(block);
     int checksum = lookup.authoritative(range, false).get(block);
     if (checksum == BlockChecksums.NONE || BlockChecksums.of(offset, data).get(block) == checksum) {
       return true;
@@ -213,7 +215,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
     }
     Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
     correct.ifPresentOrElse(
-        copy -> ChecksumBlockUnits.copyOverlap(range.startBytes(), copy, offset, data),
+        copy -> ChecksumBlockSectorConverter.copyOverlap(range.startBytes(), copy, offset, data),
         () ->
             wrongData.damage.compared(
                 BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
@@ -224,7 +226,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
    * Updates the damage log with the blocks in which the members' copies still differ or do not
    * match the given valid checksums.
    */
-  public void record(MemberImages copies, BlockChecksums values) {
+  public void record(MemberRangeBuffers copies, BlockChecksums values) {
     SectorRange range = copies.range();
     SortedMap<Long, List<MirrorLeg>> wrong = copies.mismatches(values);
     int count = copies.images().size();
@@ -233,20 +235,21 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
       return;
     }
     BadBlockLog damaged =
-        ChecksumBlockUnits.where(
+        ChecksumBlockSectorConverter.where(
             range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
     // Members are expected to differ where a resync is pending.
     BadBlockLog differing =
-        ChecksumBlockUnits.where(
+        ChecksumBlockSectorConverter.where(
             range,
             block ->
                 !copies.areEqualAt(block)
                     && !bitmap.mayDiffer(
-                        ChecksumBlockUnits.sectorsOf(block).start()
+                        ChecksumBlockSectorConverter.sectorsOf(block).start()
                             / bitmap.geometry().chunkSectors()));
     wrongData.damage.compared(
         BadBlockLog.of(range),
-        ChecksumBlockUnits.where(range, block -> values.get(block) != BlockChecksums.NONE),
+        ChecksumBlockSectorConverter.where(
+            range, block -> values.get(block) != BlockChecksums.NONE),
         damaged,
         differing.without(damaged));
   }
@@ -255,9 +258,10 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
    * Replaces blocks in the in-memory copy of a member's data, and returns whether the blocks were
    * also written to the member.
    */
-  boolean replace(MemberImages copies, MirrorLeg leg, SectorRange run, Map<Long, ByteBuffer> data)
+  boolean replace(
+      MemberRangeBuffers copies, MirrorLeg leg, SectorRange run, Map<Long, ByteBuffer> data)
       throws IOException {
-    for (long block : ChecksumBlockUnits.within(run)) {
+    for (long block : ChecksumBlockSectorConverter.within(run)) {
       copies.blocks(leg, block, 1).put(data.get(block).duplicate());
     }
     try {
@@ -302,7 +306,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
    */
   void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
     for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
-      try (MemberImages copies = reader.read(part, false)) {
+      try (MemberRangeBuffers copies = reader.read(part, false)) {
         Evaluation evaluation = evaluate(copies);
         repair(copies, evaluation);
         long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
@@ -319,8 +323,8 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
    * Copies one block into a client's buffer. The in-memory copies have already been repaired, so
    * they differ only where no member matches the checksum.
    */
-  private static void copyToClient(MemberImages copies, long block, long offset, ByteBuffer into)
-      throws DeviceException {
+  private static void copyToClient(
+      MemberRangeBuffers copies, long block, long offset, ByteBuffer into) throws DeviceException {
     long start = block * BLOCK_BYTES;
     if (!copies.areEqualAt(block)) {
       throw new DeviceException(
@@ -329,7 +333,7 @@ public final class ChecksumVerifier implements ReadRepairDataCheck {
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
     ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
-    ChecksumBlockUnits.copyOverlap(start, right, offset, into);
+    ChecksumBlockSectorConverter.copyOverlap(start, right, offset, into);
   }
 
   /**

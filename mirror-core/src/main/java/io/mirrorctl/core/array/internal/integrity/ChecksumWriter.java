@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
@@ -40,8 +40,8 @@ import org.jspecify.annotations.Nullable;
  *       receives all pages.
  * </ul>
  *
- * <p>Threading: any thread that is not inside the {@code IoGate}. On a shared array, only the node
- * that is currently permitted to copy between members may call {@link #store}.
+ * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
+ * only the node that is currently permitted to copy between members may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -54,7 +54,7 @@ final class ChecksumWriter {
   private static final int MAX_PAGES_PER_FLUSH = 2048;
 
   private final ArrayAccessMode access;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage slotStorage;
@@ -101,7 +101,7 @@ final class ChecksumWriter {
    */
   ChecksumWriter(
       ArrayAccessMode access,
-      MemberChanges members,
+      MemberSetManager members,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage slotStorage,

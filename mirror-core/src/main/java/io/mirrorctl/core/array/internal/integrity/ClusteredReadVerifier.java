@@ -37,14 +37,14 @@ final class ClusteredReadVerifier {
   private final ChecksumTable table;
   private final ChecksumStorage storage;
   private final ReadChecksumCache hints;
-  private final MemberComparison comparison;
+  private final LocklessMirrorComparison comparison;
   private final ChecksumPageReadThrottle throttle;
 
   ClusteredReadVerifier(
       ChecksumTable table,
       ChecksumStorage storage,
       ReadChecksumCache hints,
-      MemberComparison comparison,
+      LocklessMirrorComparison comparison,
       ChecksumPageReadThrottle throttle) {
     this.table = table;
     this.storage = storage;

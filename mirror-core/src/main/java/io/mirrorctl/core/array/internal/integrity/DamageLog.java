@@ -84,9 +84,9 @@ public final class DamageLog {
   }
 
   /** Returns the totals of {@link #findings}. */
-  public DamageSummary summary() {
+  public DamagedSectorCounts summary() {
     DamageRecord now = findings();
-    return new DamageSummary(
+    return new DamagedSectorCounts(
         now.damaged().sectors(), now.differing().sectors(), now.uncertain().sectors());
   }
 

@@ -4,8 +4,8 @@ import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.format.DamageRecordArea;
 import io.mirrorctl.core.format.DamageRecordArea.Stored;
@@ -21,14 +21,14 @@ import java.util.function.Function;
  * The component that reads and writes the damage record on the members. Members without room for
  * the record are skipped.
  *
- * <p>Threading: any thread that is not inside the {@link IoGate}.
+ * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
  *
  * @param areas locates the record on a member; called inside the I/O gate
  */
 public record DamageRecordStorage(
     UUID array,
-    MemberChanges members,
-    IoGate gate,
+    MemberSetManager members,
+    MemberIoQuiesceGate gate,
     MemberWriteDispatcher writes,
     DiskIdentityMonitor expected,
     Function<Member, Optional<DamageRecordArea>> areas) {

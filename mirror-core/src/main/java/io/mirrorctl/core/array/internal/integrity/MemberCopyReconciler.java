@@ -86,7 +86,7 @@ public final class MemberCopyReconciler {
       return;
     }
     ChecksumVerifier verifier = kept.verifier();
-    try (MemberImages copies = verifier.read(range)) {
+    try (MemberRangeBuffers copies = verifier.read(range)) {
       if (copies.images().isEmpty()) {
         return;
       }
@@ -109,8 +109,9 @@ public final class MemberCopyReconciler {
         throw e;
       }
       if (range.lengthBytes() > BLOCK_BYTES) {
-        for (long block : ChecksumBlockUnits.within(range)) {
-          reconcile(kept, ChecksumBlockUnits.sectorsOf(block), reader, equalizes, outcome);
+        for (long block : ChecksumBlockSectorConverter.within(range)) {
+          reconcile(
+              kept, ChecksumBlockSectorConverter.sectorsOf(block), reader, equalizes, outcome);
         }
       }
     }
@@ -119,12 +120,13 @@ public final class MemberCopyReconciler {
   /**
    * Removes blocks from the list of damaged sectors if they now match their last known checksum.
    */
-  private void unlistRestored(MemberImages copies, MirrorLeg source, LastKnownChecksums lastKnown) {
+  private void unlistRestored(
+      MemberRangeBuffers copies, MirrorLeg source, LastKnownChecksums lastKnown) {
     BlockChecksums actual =
         BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
     damage.compared(
         BadBlockLog.EMPTY,
-        ChecksumBlockUnits.where(
+        ChecksumBlockSectorConverter.where(
             copies.range(), block -> actual.get(block) == lastKnown.get(block)),
         BadBlockLog.EMPTY,
         BadBlockLog.EMPTY);
@@ -132,19 +134,19 @@ public final class MemberCopyReconciler {
 
   private void chooseWithoutProof(
       ChecksumVerifier verifier,
-      MemberImages copies,
+      MemberRangeBuffers copies,
       MirrorLeg reader,
       LastKnownChecksums lastKnown,
       boolean equalizes)
       throws IOException {
     // The member that serves reads must win if a client may have read its copy. On a shared array,
-    // other nodes keep reading during a takeover, whereas on a single node ResyncConsistencyGuard
+    // other nodes keep reading during a takeover, whereas on a single node ChecksumResyncIoGuard
     // delays
     // reads. With write-behind, Linux acknowledges writes that only the reading member has, so that
     // member must win in this case too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
-    for (long block : ChecksumBlockUnits.within(copies.range())) {
+    for (long block : ChecksumBlockSectorConverter.within(copies.range())) {
       if (!copies.areEqualAt(block) && lastKnown.wasCovered(block)) {
         Map<MirrorLeg, ByteBuffer> candidates = copies.copiesOf(block);
         chosen.put(
@@ -154,7 +156,7 @@ public final class MemberCopyReconciler {
                     candidates, reader, lastKnown.get(block), mayHaveBeenRead)));
       }
     }
-    damage.uncertain(ChecksumBlockUnits.where(copies.range(), chosen::containsKey));
+    damage.uncertain(ChecksumBlockSectorConverter.where(copies.range(), chosen::containsKey));
     for (MirrorLeg leg : copies.images().keySet()) {
       for (SectorRange run : copies.deviations(leg, chosen)) {
         damage
@@ -173,13 +175,14 @@ public final class MemberCopyReconciler {
    * returning member's copy must not be chosen.
    */
   private void listReturningCopies(
-      ChecksumVerifier verifier, MemberImages copies, BlockChecksums unmarked) throws IOException {
+      ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)
+      throws IOException {
     List<SectorRange> listed = new ArrayList<>();
     for (long block : copies.mismatches(unmarked).keySet()) {
       Map<MirrorLeg, ByteBuffer> returning = verifier.readRecovering(block);
       RepairSourceSelector.matching(returning, unmarked.get(block))
           .ifPresent(leg -> {
-            listed.add(ChecksumBlockUnits.sectorsOf(block));
+            listed.add(ChecksumBlockSectorConverter.sectorsOf(block));
             damage
                 .discarded()
                 .add(

@@ -22,7 +22,7 @@ import java.util.List;
  * chunks and pages. The slot's node is then queried for the exact blocks. If that node does not
  * reply, because it is dead, is leaving or runs an earlier release, the superset is used.
  *
- * <p>Threading: any thread that is not inside the {@code IoGate}.
+ * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}.
  */
 final class PeerWrittenBlockFinder {
   private final ClusterPort cluster;

@@ -68,7 +68,7 @@ public record TransientCorruptionDetector(
     }
     BlockChecksums verified = BlockChecksums.of(offset, data);
     for (ReadMemberSelector.Part part : sources) {
-      ChecksumBlockUnits.where(
+      ChecksumBlockSectorConverter.where(
               SectorRange.coveringBytes(part.offset(), part.length()),
               block -> first.contradicts(verified, block))
           .ranges()

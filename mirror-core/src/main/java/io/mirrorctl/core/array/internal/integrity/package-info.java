@@ -4,9 +4,10 @@
  *
  * <p>{@link ArrayChecksums} turns checksums on and off, and holds the {@link ChecksumComponents}
  * while they are on. {@link ChecksumIoInterceptor} records and verifies checksums for client
- * requests, {@link ChecksumMaintenance} computes missing checksums, and {@link ChecksumStorage}
- * stores checksums on the members. {@link ChecksumVerifier} and {@link MemberCopyReconciler} decide
- * which copy is correct, and {@link DamageLog} records the damage that cannot be repaired.
+ * requests, {@link BackgroundChecksumUpdater} computes missing checksums, and {@link
+ * ChecksumStorage} stores checksums on the members. {@link ChecksumVerifier} and {@link
+ * MemberCopyReconciler} decide which copy is correct, and {@link DamageLog} records the damage that
+ * cannot be repaired.
  *
  * <p>Not API: may change in any release.
  */

@@ -33,8 +33,8 @@ public final class ArrayDevice implements BlockDevice {
   private final ArrayIoPath data;
   private final SectorAlignmentAdapter requests;
   private final AsyncArrayIoPath started;
-  private final AtomicWriter atomic;
-  private final List<ReadOverlay> overlays;
+  private final AtomicWriteExecutor atomic;
+  private final List<InterruptedWriteOverlay> overlays;
   private final BlockSizes sizes;
   private final boolean readOnly;
 
@@ -53,8 +53,8 @@ public final class ArrayDevice implements BlockDevice {
       ArrayIoPath data,
       SectorAlignmentAdapter requests,
       AsyncArrayIoPath started,
-      AtomicWriter atomic,
-      List<? extends ReadOverlay> cutOff,
+      AtomicWriteExecutor atomic,
+      List<? extends InterruptedWriteOverlay> cutOff,
       int alignment) {
     int unitBytes = unit.bytes();
     int minimum =
@@ -110,7 +110,7 @@ public final class ArrayDevice implements BlockDevice {
     checkAligned(offset, into.remaining());
     int start = into.position();
     requests.read(offset, into);
-    for (ReadOverlay one : overlays) {
+    for (InterruptedWriteOverlay one : overlays) {
       one.showIn(offset, into.duplicate().flip().position(start));
     }
   }

@@ -5,12 +5,12 @@ import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.ClientLivenessLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
@@ -40,14 +40,14 @@ public final class ArrayIoPath {
   /** The maximum number of bytes that a large zeroing or discard request locks at a time. */
   private static final long PIECE_BYTES = 64L << 20;
 
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final RangeLock ranges;
   private final MemberWriteDispatcher writes;
   private final ReadRepair repair;
-  private final DataVerifier verifier;
+  private final DataIntegrityHook verifier;
   private final ReadMemberSelector readers;
-  private final ResyncGuard guard;
+  private final ClientIoResyncHook guard;
   private final CorruptReadCheck misreads;
   private final AllocationMapReader extents;
   private final WriteIntentBitmap bitmap;
@@ -64,8 +64,8 @@ public final class ArrayIoPath {
   private volatile long clientBytes = Long.MAX_VALUE;
 
   public ArrayIoPath(
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
@@ -73,8 +73,8 @@ public final class ArrayIoPath {
       BitmapTrackedWrite.Account account,
       ReadMemberSelector readers,
       ReadRepair repair,
-      DataVerifier verifier,
-      ResyncGuard guard,
+      DataIntegrityHook verifier,
+      ClientIoResyncHook guard,
       CorruptReadCheck misreads,
       AllocationMapReader extents) {
     this.members = members;
@@ -124,11 +124,11 @@ public final class ArrayIoPath {
     return repair;
   }
 
-  public DataVerifier verifier() {
+  public DataIntegrityHook verifier() {
     return verifier;
   }
 
-  ResyncGuard guard() {
+  ClientIoResyncHook guard() {
     return guard;
   }
 
@@ -217,7 +217,7 @@ public final class ArrayIoPath {
    * on errors, and verifies the data.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
-   *     DataVerifier#toHold range}
+   *     DataIntegrityHook#toHold range}
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
@@ -240,7 +240,7 @@ public final class ArrayIoPath {
 
   /**
    * Returns whether a read must be repeated under the range lock; see {@link
-   * ResyncGuard#mayHaveSeenWrite}.
+   * ClientIoResyncHook#mayHaveSeenWrite}.
    */
   boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
     return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
@@ -420,7 +420,7 @@ public final class ArrayIoPath {
     SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
     var write = new ParallelMemberIo.Write(offset, from, durable);
     try {
-      change(range, MemberWrite.Durable.of(durable), verifier.writing(write), write);
+      change(range, MirroredWriteOperation.Durable.of(durable), verifier.writing(write), write);
     } finally {
       write.bytes().unpin();
     }
@@ -489,26 +489,26 @@ public final class ArrayIoPath {
     checkNotStopping();
     change(
         insideArray(offset, length, sizeBytes()),
-        MemberWrite.Durable.of(options.contains(WriteOption.DURABLE)),
+        MirroredWriteOperation.Durable.of(options.contains(WriteOption.DURABLE)),
         note,
         operation);
   }
 
   private void change(
       SectorRange range,
-      MemberWrite.Durable durable,
+      MirroredWriteOperation.Durable durable,
       Runnable note,
       ParallelMemberIo.LegOperation operation)
       throws IOException {
     BitmapTrackedWrite write = BitmapTrackedWrite.start(range, note, bitmap, account);
     try {
-      ClientLease.check();
+      ClientLivenessLease.check();
       writes
           .write(write.range(), durable, () -> write.end(false), operation)
           .runUntilAcknowledgeable();
       recordRepairedSectors();
       write.done();
-    } catch (ClientLease.ExpiredException e) {
+    } catch (ClientLivenessLease.ExpiredException e) {
       write.end(true);
       throw e;
     } catch (InterruptedIOException e) {

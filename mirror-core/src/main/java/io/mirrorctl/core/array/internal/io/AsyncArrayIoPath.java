@@ -5,9 +5,9 @@ import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.BitmapWaiter;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
@@ -38,19 +38,19 @@ public final class AsyncArrayIoPath {
    */
   static final int MAX_THREADS = 256;
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final RangeLock ranges;
   private final MemberWriteDispatcher writes;
   private final DiskWatchdog watch;
   private final ArrayIoPath data;
-  private final IoGate gate;
+  private final MemberIoQuiesceGate gate;
   private final ReadRepair repair;
   private final ReadMemberSelector readers;
   private final Env env;
 
   public AsyncArrayIoPath(
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
       MemberWriteDispatcher writes,
       DiskWatchdog watch,
@@ -112,7 +112,7 @@ public final class AsyncArrayIoPath {
   }
 
   /** A write in flight, together with the resources that it holds. */
-  private final class Write implements MemberWrite.Acknowledgement, BitmapWaiter {
+  private final class Write implements MirroredWriteOperation.Acknowledgement, BitmapWaiter {
     private final RangeLock.Hold held;
     private final BitmapTrackedWrite counted;
     private final ParallelMemberIo.Write write;
@@ -149,10 +149,10 @@ public final class AsyncArrayIoPath {
       return started;
     }
 
-    private MemberWrite onMembers() {
+    private MirroredWriteOperation onMembers() {
       return writes.write(
           counted.range(),
-          MemberWrite.Durable.of(transfer.isDurable()),
+          MirroredWriteOperation.Durable.of(transfer.isDurable()),
           () -> counted.end(false),
           write);
     }
@@ -276,7 +276,10 @@ public final class AsyncArrayIoPath {
     return started;
   }
 
-  /** A read in flight, which has entered the {@link IoGate} and leaves it on completion. */
+  /**
+   * A read in flight, which has entered the {@link MemberIoQuiesceGate} and leaves it on
+   * completion.
+   */
   private final class Read implements DiskRequest.CompletionListener {
     private final MemberSet set;
     private final ReadMemberSelector.Part part;

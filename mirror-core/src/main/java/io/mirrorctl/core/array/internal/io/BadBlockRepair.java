@@ -4,9 +4,9 @@ import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -31,11 +31,11 @@ public final class BadBlockRepair {
    */
   private static final int MAX_FAILURES = 8;
 
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final ReadRepair repair;
 
-  public BadBlockRepair(MemberChanges members, IoGate gate, ReadRepair repair) {
+  public BadBlockRepair(MemberSetManager members, MemberIoQuiesceGate gate, ReadRepair repair) {
     this.members = members;
     this.gate = gate;
     this.repair = repair;

@@ -17,8 +17,8 @@ public interface CorruptReadCheck {
   long stamp(SectorRange range);
 
   /**
-   * Verifies the data like {@link DataVerifier#verify}, and reports the members that returned wrong
-   * data.
+   * Verifies the data like {@link DataIntegrityHook#verify}, and reports the members that returned
+   * wrong data.
    */
   void verify(
       long offset,

@@ -3,11 +3,11 @@ package io.mirrorctl.core.array.internal.io;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.internal.io.MemberWrite.Durable;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation.Durable;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.Member.FailedFlush;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -29,8 +29,8 @@ public final class MemberWriteDispatcher {
 
   private static final long OUT_OF_SPACE_MILLIS = 10_000;
 
-  private final MemberWrite.Context way;
-  private final MemberChanges members;
+  private final MirroredWriteOperation.Context way;
+  private final MemberSetManager members;
   private final Consumer<ArrayEvent> events;
   private volatile Runnable afterLoss = () -> {};
 
@@ -58,7 +58,7 @@ public final class MemberWriteDispatcher {
   /** When all in-sync members last refused a write for lack of space. */
   private volatile OptionalLong outOfSpaceAt = OptionalLong.empty();
 
-  public MemberWriteDispatcher(MemberWrite.Context way, Consumer<ArrayEvent> events) {
+  public MemberWriteDispatcher(MirroredWriteOperation.Context way, Consumer<ArrayEvent> events) {
     this.way = way;
     this.members = way.members();
     this.events = events;
@@ -189,12 +189,12 @@ public final class MemberWriteDispatcher {
    * @param failed called if no in-sync member could complete the operation, before any change that
    *     was waiting for the operation to end
    */
-  public MemberWrite write(
+  public MirroredWriteOperation write(
       SectorRange range,
       Durable durable,
       Runnable failed,
       ParallelMemberIo.LegOperation operation) {
-    return new MemberWrite(this, way, range, durable, failed, operation);
+    return new MirroredWriteOperation(this, way, range, durable, failed, operation);
   }
 
   /** Sends an internal operation of the array to every receiving member. */

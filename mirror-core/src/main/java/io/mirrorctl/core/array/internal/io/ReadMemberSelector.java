@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.array.ReadPolicy;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -20,14 +20,14 @@ import java.util.function.Predicate;
  * the members that have valid data.
  */
 public final class ReadMemberSelector {
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final RangeLock ranges;
   private final WriteIntentBitmap bitmap;
   private final ReadBalancingStrategy policy;
 
   public ReadMemberSelector(
       ReadBalancingStrategy policy,
-      MemberChanges members,
+      MemberSetManager members,
       RangeLock ranges,
       WriteIntentBitmap bitmap) {
     this.members = members;

@@ -8,9 +8,9 @@ import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -44,18 +44,18 @@ public final class ReadRepair {
   private final WriteIntentBitmap bitmap;
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final ArrayOptions options;
   private final MaxMemberSectorSize unit;
 
-  private volatile Supplier<Optional<ReadRepairDataCheck>> verifier = Optional::empty;
+  private volatile Supplier<Optional<ReadRepairDataVerifier>> verifier = Optional::empty;
 
   public ReadRepair(
       ArrayOptions options,
       MaxMemberSectorSize unit,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
@@ -76,7 +76,7 @@ public final class ReadRepair {
    * Sets the supplier of the verifier for replacement data. A verifier exists only while the array
    * has checksums.
    */
-  public void verifyBy(Supplier<Optional<ReadRepairDataCheck>> current) {
+  public void verifyBy(Supplier<Optional<ReadRepairDataVerifier>> current) {
     verifier = current;
   }
 
@@ -163,7 +163,7 @@ public final class ReadRepair {
 
   private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
-    Optional<ReadRepairDataCheck> current = verifier.get();
+    Optional<ReadRepairDataVerifier> current = verifier.get();
     return current.isEmpty()
         || unreadable.isEmpty()
         || current.get().verifyReplacement(offset, data, unreadable);

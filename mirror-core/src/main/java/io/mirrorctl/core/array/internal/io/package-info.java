@@ -4,13 +4,14 @@
  * <p>{@link ArrayDevice} receives a client's request. The request then goes either to {@link
  * AsyncArrayIoPath}, which needs no thread, or through {@link SectorAlignmentAdapter} to {@link
  * ArrayIoPath}, which blocks. A write locks its range in {@link RangeLock}, sets its bits in the
- * bitmap ({@link BitmapTrackedWrite}), and goes to all members ({@link MemberWrite}). A read goes
- * to the member that {@link ReadMemberSelector} selects, and {@link ReadRepair} handles its errors.
+ * bitmap ({@link BitmapTrackedWrite}), and goes to all members ({@link MirroredWriteOperation}). A
+ * read goes to the member that {@link ReadMemberSelector} selects, and {@link ReadRepair} handles
+ * its errors.
  *
  * <p>Higher-level features attach through interfaces, which do not affect requests while the
- * feature is off. Checksums implement {@link DataVerifier}, {@link ResyncGuard}, {@link
- * CorruptReadCheck}, {@link AllocationMapReader} and {@link ReadRepairDataCheck}. Atomic writes
- * implement {@link AtomicWriter} and {@link ReadOverlay}.
+ * feature is off. Checksums implement {@link DataIntegrityHook}, {@link ClientIoResyncHook}, {@link
+ * CorruptReadCheck}, {@link AllocationMapReader} and {@link ReadRepairDataVerifier}. Atomic writes
+ * implement {@link AtomicWriteExecutor} and {@link InterruptedWriteOverlay}.
  *
  * <p>Not API: may change in any release.
  */

@@ -6,24 +6,24 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.assembly.Assembly;
-import io.mirrorctl.core.array.internal.assembly.AssemblyNotices;
+import io.mirrorctl.core.array.internal.assembly.ArrayAssemblyWarnings;
+import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.assembly.MissingMembers;
-import io.mirrorctl.core.array.internal.atomic.RedoReplay;
+import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
-import io.mirrorctl.core.array.internal.ownership.OwnershipClaims;
+import io.mirrorctl.core.array.internal.ownership.OwnershipClaimManager;
 import io.mirrorctl.core.array.internal.ownership.SharedDiskVerifier;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
@@ -58,8 +58,8 @@ public final class ArrayLifecycle {
   private final String name;
   private final UUID uuid;
   private final BitmapKind kind;
-  private final IoGate gate;
-  private final ArrayHalt halt;
+  private final MemberIoQuiesceGate gate;
+  private final ArrayIoHalter halt;
   private final MemberWriteDispatcher writes;
   private final MetadataAreas areas;
   private final DiskIdentityMonitor expected;
@@ -67,12 +67,12 @@ public final class ArrayLifecycle {
   private final Consumer<ArrayEvent> events;
   private final Env env;
   private final ArrayChecksums checksums;
-  private final ArrayStart start;
-  private final ArrayStop stop;
-  private final MemberChanges members;
+  private final ArrayStartupMetadataWriter start;
+  private final ArrayShutdownMetadataWriter stop;
+  private final MemberSetManager members;
   private final ClusterPort cluster;
   private final ArrayOptions options;
-  private final RedoReplay replay;
+  private final AtomicWriteCrashRecovery replay;
   private final BitmapDaemon daemon;
   private final UnresponsiveDiskPolicy silent;
   private final LongSupplier clientRequests;
@@ -81,8 +81,8 @@ public final class ArrayLifecycle {
   /** Whether clients made requests between the last two disk checks. */
   private boolean isBusy;
 
-  private final Optional<OwnershipClaims> claims;
-  private volatile AssemblyNotices notices;
+  private final Optional<OwnershipClaimManager> claims;
+  private volatile ArrayAssemblyWarnings notices;
   private final ReentrantLock ending = new ReentrantLock();
   private final Runnable afterCleanStop;
   private boolean ended;
@@ -94,9 +94,9 @@ public final class ArrayLifecycle {
       UUID uuid,
       BitmapKind kind,
       ArrayOptions options,
-      MemberChanges members,
-      IoGate gate,
-      ArrayHalt halt,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
+      ArrayIoHalter halt,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       MetadataAreas areas,
@@ -105,11 +105,11 @@ public final class ArrayLifecycle {
       Consumer<ArrayEvent> events,
       ClusterPort cluster,
       Env env,
-      Assembly assembly,
+      AssembledArrayState assembly,
       ArrayChecksums checksums,
-      RedoReplay replay,
-      ArrayStart start,
-      ArrayStop stop,
+      AtomicWriteCrashRecovery replay,
+      ArrayStartupMetadataWriter start,
+      ArrayShutdownMetadataWriter stop,
       Runnable afterCleanStop,
       UnresponsiveDiskPolicy silent,
       LongSupplier clientRequests) {
@@ -134,12 +134,12 @@ public final class ArrayLifecycle {
     this.afterCleanStop = afterCleanStop;
     this.silent = silent;
     this.clientRequests = clientRequests;
-    this.notices = new AssemblyNotices(assembly.notices(), assembly.members());
+    this.notices = new ArrayAssemblyWarnings(assembly.notices(), assembly.members());
     this.daemon = new BitmapDaemon(this::checkDisks, bitmap, this::tick, env);
     this.claims = claims();
   }
 
-  private Optional<OwnershipClaims> claims() {
+  private Optional<OwnershipClaimManager> claims() {
     if (kind != BitmapKind.CLUSTERED || options.readOnly()) {
       return Optional.empty();
     }
@@ -148,7 +148,7 @@ public final class ArrayLifecycle {
             ? cluster.claimant()
             : options.claimedBy().map(node -> new StandaloneClaimant(node, env, this::halt));
     return claimant.map(
-        of -> new OwnershipClaims(uuid, members, areas, expected, cluster, env, of));
+        of -> new OwnershipClaimManager(uuid, members, areas, expected, cluster, env, of));
   }
 
   /** Halts the array. Used only for an array that is not halted through a cluster. */
@@ -162,8 +162,8 @@ public final class ArrayLifecycle {
    * The ownership records identify that owner.
    */
   public void changedByOtherOwner(String reason) {
-    claims.ifPresent(OwnershipClaims::checkNow);
-    if (claims.filter(OwnershipClaims::isOverruled).isEmpty()) {
+    claims.ifPresent(OwnershipClaimManager::checkNow);
+    if (claims.filter(OwnershipClaimManager::isOverruled).isEmpty()) {
       overruled(reason);
     }
   }
@@ -210,7 +210,7 @@ public final class ArrayLifecycle {
    *
    * @throws ArrayException if another owner is using the array
    */
-  public void begin(Assembly assembly) throws IOException {
+  public void begin(AssembledArrayState assembly) throws IOException {
     boolean count = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
       var _ = checksums.begin(checksums.find(count), count);
@@ -226,7 +226,7 @@ public final class ArrayLifecycle {
     try {
       // Start renewing the ownership records now, because a hung disk can delay the remaining
       // steps.
-      claims.ifPresent(OwnershipClaims::begin);
+      claims.ifPresent(OwnershipClaimManager::begin);
       Optional<ChecksumCodec.Label> label = checksums.find(count);
       recordStart();
       start.run(assembly);
@@ -238,7 +238,7 @@ public final class ArrayLifecycle {
     } finally {
       if (!begun) {
         daemon.close();
-        claims.ifPresent(OwnershipClaims::release);
+        claims.ifPresent(OwnershipClaimManager::release);
       }
     }
   }
@@ -272,7 +272,7 @@ public final class ArrayLifecycle {
     cluster.recordStart(started.inSyncMembers());
   }
 
-  private void claim(OwnershipClaims own) throws IOException {
+  private void claim(OwnershipClaimManager own) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
       new SharedDiskVerifier(uuid, members, areas, cluster, env).check();
@@ -292,7 +292,7 @@ public final class ArrayLifecycle {
     checksums.damage().tick();
   }
 
-  private void finishAtomicWrites(Assembly assembly) throws IOException {
+  private void finishAtomicWrites(AssembledArrayState assembly) throws IOException {
     replay.run(assembly.plan().keepsRedo());
     notices = notices.and(replay.notices());
   }
@@ -315,7 +315,7 @@ public final class ArrayLifecycle {
    * disks.
    */
   public void expecting() {
-    claims.ifPresent(OwnershipClaims::renewFrequently);
+    claims.ifPresent(OwnershipClaimManager::renewFrequently);
   }
 
   /**
@@ -333,7 +333,8 @@ public final class ArrayLifecycle {
       daemon.close();
       proposed.release(); // No client is left, and the following steps wait for all writes.
       try {
-        boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
+        boolean isOurs =
+            !isOverruled && claims.filter(OwnershipClaimManager::isOverruled).isEmpty();
         if (!options.readOnly() && isOurs) {
           stop.run();
           afterCleanStop.run();
@@ -357,7 +358,7 @@ public final class ArrayLifecycle {
     try {
       gate.close();
       proposed.close();
-      claims.ifPresent(OwnershipClaims::release);
+      claims.ifPresent(OwnershipClaimManager::release);
       events.accept(new ArrayEvent.Stopped());
     } finally {
       closeDevices();

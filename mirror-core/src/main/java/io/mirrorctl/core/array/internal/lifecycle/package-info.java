@@ -1,8 +1,8 @@
 /**
  * Starts and stops the use of an assembled array on this node.
  *
- * <p>{@link ArrayLifecycle} claims the disks, runs {@link ArrayStart}, starts the features and the
- * {@link BitmapDaemon}, and finally runs {@link ArrayStop}.
+ * <p>{@link ArrayLifecycle} claims the disks, runs {@link ArrayStartupMetadataWriter}, starts the
+ * features and the {@link BitmapDaemon}, and finally runs {@link ArrayShutdownMetadataWriter}.
  *
  * <p>Not API: may change in any release.
  */

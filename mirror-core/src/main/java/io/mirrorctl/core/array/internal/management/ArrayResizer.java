@@ -10,9 +10,9 @@ import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -38,12 +38,12 @@ public final class ArrayResizer {
   private static final long MIN_SECTORS_WITH_CHECKSUMS =
       ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ArrayAccessMode access;
   private final BitmapKind kind;
   private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
-  private final SyncThreadGate syncGate;
+  private final ResyncThreadCoordinator syncGate;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage storage;
   private final SuperblockWriter superblocks;
@@ -55,9 +55,9 @@ public final class ArrayResizer {
       ArrayAccessMode access,
       BitmapKind kind,
       MaxMemberSectorSize unit,
-      MemberChanges members,
+      MemberSetManager members,
       RangeLock ranges,
-      SyncThreadGate syncGate,
+      ResyncThreadCoordinator syncGate,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       SuperblockWriter superblocks,

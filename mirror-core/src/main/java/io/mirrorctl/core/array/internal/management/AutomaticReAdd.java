@@ -9,19 +9,19 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.FailureJournal;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
+import io.mirrorctl.core.array.internal.membership.DiskReAddConsensus;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.ReAddAgreement;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.readd.DiskHistory;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.core.readd.FailedDiskMonitor;
-import io.mirrorctl.core.readd.FailureCause;
-import io.mirrorctl.core.readd.FailureRecord;
-import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.ReAddStatus.State;
 import java.io.IOException;
@@ -38,12 +38,12 @@ import java.util.stream.Stream;
 
 /**
  * The reconciliation loop that restores an array's redundancy when a failed or missing disk
- * returns. Once a second, the loop compares the members with the {@link FailureRecord} and probes
- * the disks whose failure was transient. The loop does no I/O while the array is complete and
- * unchanged.
+ * returns. Once a second, the loop compares the members with the {@link DiskFailureRecord} and
+ * probes the disks whose failure was transient. The loop does no I/O while the array is complete
+ * and unchanged.
  *
  * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree
- * ({@link ReAddAgreement}).
+ * ({@link DiskReAddConsensus}).
  *
  * <p>Threading: one pass at a time, on {@link Env#io}. Any thread may call the public methods.
  */
@@ -55,7 +55,7 @@ public final class AutomaticReAdd {
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 
   private record FailureKey(UUID device, long events) {
-    static FailureKey of(DiskHistory history) {
+    static FailureKey of(DiskFailureHistory history) {
       return new FailureKey(history.disk().uuid(), history.failure().before());
     }
   }
@@ -63,12 +63,12 @@ public final class AutomaticReAdd {
   private record Outcome(State state, String reason) {}
 
   private final String array;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ReAddCommands commands;
-  private final FailureJournal journal;
-  private final FailureRecordUpdater upkeep;
+  private final DiskFailureRecorder journal;
+  private final DiskFailureRecordUpdater upkeep;
   private final ClusterPort cluster;
-  private final ReAddAgreement agreement;
+  private final DiskReAddConsensus agreement;
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> watches = new HashMap<>();
@@ -79,9 +79,9 @@ public final class AutomaticReAdd {
 
   public AutomaticReAdd(
       String array,
-      MemberChanges members,
+      MemberSetManager members,
       ReAddCommands commands,
-      FailureRecordUpdater upkeep,
+      DiskFailureRecordUpdater upkeep,
       ClusterPort cluster,
       BooleanSupplier isClosing,
       Env env) {
@@ -102,7 +102,7 @@ public final class AutomaticReAdd {
    *
    * @param enabled if false, failures are still recorded, but no disk is re-added
    */
-  public void start(FailureStore store, DiskLocator locator, boolean enabled) {
+  public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
     this.enabled = enabled;
     journal.open(store);
     env.ioWhenPossible(() -> run(locator));
@@ -168,16 +168,16 @@ public final class AutomaticReAdd {
     if (set.isComplete() && set.events() == reconciledEvents) {
       return;
     }
-    FailureRecord record = upkeep.update(set, locator);
+    DiskFailureRecord record = upkeep.update(set, locator);
     watches.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
     var next = ImmutableList.<ReAddStatus>builder();
     for (DiskId disk : unusedDisks(set, record)) {
-      Optional<DiskHistory> history = record.find(disk.uuid());
-      FailureCause cause =
+      Optional<DiskFailureHistory> history = record.find(disk.uuid());
+      DiskFailureCause cause =
           history
-              .map(DiskHistory::cause)
-              .orElse(FailureCause.NONE)
-              .combinedWith(FailureCause.UNKNOWN);
+              .map(DiskFailureHistory::cause)
+              .orElse(DiskFailureCause.NONE)
+              .combinedWith(DiskFailureCause.UNKNOWN);
       Outcome outcome;
       if (!set.hasVacantRole()) {
         outcome =
@@ -214,12 +214,12 @@ public final class AutomaticReAdd {
   }
 
   /** Returns the faulty members, and the missing members that could fill a vacant role. */
-  private static List<DiskId> unusedDisks(MemberSet set, FailureRecord record) {
+  private static List<DiskId> unusedDisks(MemberSet set, DiskFailureRecord record) {
     Stream<DiskId> missing =
         record.disks().stream()
             .filter(entry ->
-                entry.cause() != FailureCause.NONE && entry.cause() != FailureCause.REMOVED)
-            .map(DiskHistory::disk)
+                entry.cause() != DiskFailureCause.NONE && entry.cause() != DiskFailureCause.REMOVED)
+            .map(DiskFailureHistory::disk)
             .filter(disk -> set.hasVacantRole() && !set.has(disk.uuid()));
     return Stream.concat(
             set.legs().stream().filter(MirrorLeg::isFaulty).map(leg -> leg.member().id()), missing)
@@ -244,7 +244,8 @@ public final class AutomaticReAdd {
     for (ReAddStatus disk : next) {
       if (!status.contains(disk)) {
         boolean alert =
-            disk.cause() == FailureCause.FLAPPING || disk.cause() == FailureCause.SOURCE_ERRORS;
+            disk.cause() == DiskFailureCause.FLAPPING
+                || disk.cause() == DiskFailureCause.SOURCE_ERRORS;
         LOG.log(
             alert ? Level.WARNING : Level.INFO, "{0}: {1}: {2}", array, disk.disk(), disk.reason());
       }
@@ -253,7 +254,8 @@ public final class AutomaticReAdd {
   }
 
   /** Takes the next step towards re-adding a disk whose failure was transient. */
-  private Outcome advance(DiskId disk, DiskHistory seen, DiskLocator locator) throws IOException {
+  private Outcome advance(DiskId disk, DiskFailureHistory seen, DiskLocator locator)
+      throws IOException {
     FailedDiskMonitor watch =
         watches.computeIfAbsent(FailureKey.of(seen), _ -> new FailedDiskMonitor(locator, env));
     Optional<MirrorLeg> leg = members.current().find(disk.uuid());
@@ -269,7 +271,7 @@ public final class AutomaticReAdd {
       journal.update(record -> record.identified(found.get()));
     }
     boolean ready = watch.isStableFor(seen.stableTime()) && hasSource();
-    DiskHistory history = agreement.setReady(seen, ready);
+    DiskFailureHistory history = agreement.setReady(seen, ready);
     if (found.isEmpty()) {
       return waiting("it responds again");
     }
@@ -317,13 +319,14 @@ public final class AutomaticReAdd {
         .anyMatch(device -> device.isConnected() && !device.isAbandoned());
   }
 
-  private boolean isAllowed(DiskHistory history) {
+  private boolean isAllowed(DiskFailureHistory history) {
     return !isClosing.getAsBoolean()
         && agreement.allReady(history)
         && !upkeep.hasUncorrectedErrors(members.current());
   }
 
-  private void attempt(DiskId disk, DiskHistory history, DiskLocator locator) throws IOException {
+  private void attempt(DiskId disk, DiskFailureHistory history, DiskLocator locator)
+      throws IOException {
     var guard = new ReAddAttempt(history, members, cluster, this::isAllowed);
     Optional<MirrorLeg> leg = members.current().find(disk.uuid());
     try {

@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Member;
@@ -67,8 +67,8 @@ public final class PendingMemberChange {
     if (!own.setUuid().equals(any.setUuid()) || !own.deviceUuid().equals(device)) {
       throw ArrayException.failed(disk.name() + " is not the disk that was announced");
     }
-    DiskCompatibility.checkBlocks(disk, any.logicalBlockSize());
-    DiskCompatibility.checkCapacity(disk, own.dataOffset(), set.sizeSectors(), unit);
+    DiskSizeCompatibilityChecker.checkBlocks(disk, any.logicalBlockSize());
+    DiskSizeCompatibilityChecker.checkCapacity(disk, own.dataOffset(), set.sizeSectors(), unit);
     boolean taken =
         set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
     if (taken) {

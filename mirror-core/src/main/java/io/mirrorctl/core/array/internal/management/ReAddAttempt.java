@@ -3,13 +3,13 @@ package io.mirrorctl.core.array.internal.management;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
-import io.mirrorctl.core.readd.DiskHistory;
-import io.mirrorctl.core.readd.FailureCause;
-import io.mirrorctl.core.readd.FailureRecord;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import java.io.IOException;
 import java.util.function.Predicate;
 
@@ -18,10 +18,10 @@ import java.util.function.Predicate;
  * command, and also refuses a disk that has changed since its failure was recorded.
  */
 final class ReAddAttempt implements ReAddGuard {
-  private final DiskHistory history;
-  private final MemberChanges members;
+  private final DiskFailureHistory history;
+  private final MemberSetManager members;
   private final ClusterPort cluster;
-  private final Predicate<DiskHistory> isAllowed;
+  private final Predicate<DiskFailureHistory> isAllowed;
 
   /**
    * Creates an attempt for one disk.
@@ -30,10 +30,10 @@ final class ReAddAttempt implements ReAddGuard {
    *     current entry in the failure record
    */
   ReAddAttempt(
-      DiskHistory history,
-      MemberChanges members,
+      DiskFailureHistory history,
+      MemberSetManager members,
       ClusterPort cluster,
-      Predicate<DiskHistory> isAllowed) {
+      Predicate<DiskFailureHistory> isAllowed) {
     this.history = history;
     this.members = members;
     this.cluster = cluster;
@@ -57,7 +57,7 @@ final class ReAddAttempt implements ReAddGuard {
               + " may be a backup or a snapshot");
     }
     confirm();
-    if (history.cause() == FailureCause.NO_SPACE) {
+    if (history.cause() == DiskFailureCause.NO_SPACE) {
       checkSpace(disk);
     }
   }
@@ -75,7 +75,7 @@ final class ReAddAttempt implements ReAddGuard {
     if (set.find(history.disk().uuid()).filter(leg -> !leg.isFaulty()).isPresent()) {
       throw ArrayException.failed("the disk has already been re-added");
     }
-    FailureRecord record =
+    DiskFailureRecord record =
         members
             .failures()
             .update(stored -> stored.update(history, entry -> entry.extendedTo(set.events() + 1)));

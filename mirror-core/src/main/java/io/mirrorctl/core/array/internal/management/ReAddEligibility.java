@@ -10,8 +10,8 @@ import io.mirrorctl.core.array.internal.assembly.SplitBrainDetection;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
@@ -24,13 +24,16 @@ import java.util.concurrent.atomic.AtomicReference;
 
 /** Decides whether and how a former member of the array can be re-added. */
 public final class ReAddEligibility {
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final UUID uuid;
   private final ClusterPort cluster;
-  private final DiskPreparation preparation;
+  private final NewMemberDiskInitializer preparation;
 
   public ReAddEligibility(
-      UUID uuid, MemberChanges members, ClusterPort cluster, DiskPreparation preparation) {
+      UUID uuid,
+      MemberSetManager members,
+      ClusterPort cluster,
+      NewMemberDiskInitializer preparation) {
     this.members = members;
     this.uuid = uuid;
     this.cluster = cluster;
@@ -45,7 +48,7 @@ public final class ReAddEligibility {
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array
    */
-  public MemberChanges.Step step(CandidateDisk candidate, Member attached, ReAddGuard guard)
+  public MemberSetManager.Step step(CandidateDisk candidate, Member attached, ReAddGuard guard)
       throws IOException {
     int role = checkReturn(candidate, attached);
     // Read the disk's write counters (traces) first, because they are overwritten below.
@@ -78,7 +81,7 @@ public final class ReAddEligibility {
         // The disk is marked only now, because another node may have been using it until this
         // point.
         if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
-          DiskPreparation.markForFullRebuild(candidate);
+          NewMemberDiskInitializer.markForFullRebuild(candidate);
         }
       }
 

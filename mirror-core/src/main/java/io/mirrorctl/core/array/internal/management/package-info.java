@@ -1,10 +1,10 @@
 /**
  * The steps of adding a disk, re-adding a former member and resizing an array.
  *
- * <p>{@link DiskPreparation} prepares an {@link DiskBeingAdded}, {@link ReAddEligibility} decides
- * how a former member returns, and {@link ArrayResizer} changes the size. {@link AutomaticReAdd}
- * re-adds disks that become reachable again. {@link PendingMemberChange} holds what this node has
- * prepared for a change by another node.
+ * <p>{@link NewMemberDiskInitializer} prepares an {@link DiskBeingAdded}, {@link ReAddEligibility}
+ * decides how a former member returns, and {@link ArrayResizer} changes the size. {@link
+ * AutomaticReAdd} re-adds disks that become reachable again. {@link PendingMemberChange} holds what
+ * this node has prepared for a change by another node.
  *
  * <p>Not API: may change in any release.
  */

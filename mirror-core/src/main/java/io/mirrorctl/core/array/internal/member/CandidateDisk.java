@@ -12,7 +12,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
-import io.mirrorctl.core.format.content.UnrecognizedPartitionData;
+import io.mirrorctl.core.format.content.PartitionDataOwnershipChecker;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -94,7 +94,7 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * Rejects the disk if it has a partition with data that no other current member of the array has.
    */
   public void compareWith(List<CandidateDisk> all) throws IOException {
-    if (UnrecognizedPartitionData.isForeign(copy(), peerCopies(all))) {
+    if (PartitionDataOwnershipChecker.isForeign(copy(), peerCopies(all))) {
       throw foreignDataError(UNNAMED);
     }
   }
@@ -106,11 +106,12 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    */
   public Optional<String> laterOwner(List<Member> inSync) throws IOException {
     Optional<String> owner = DiskReuseDetector.find(device, metadata);
-    List<UnrecognizedPartitionData.Copy> others =
+    List<PartitionDataOwnershipChecker.Copy> others =
         inSync.stream()
-            .map(member -> new UnrecognizedPartitionData.Copy(member.device(), member.superblock()))
+            .map(member ->
+                new PartitionDataOwnershipChecker.Copy(member.device(), member.superblock()))
             .toList();
-    return owner.isEmpty() && UnrecognizedPartitionData.isForeign(copy(), others)
+    return owner.isEmpty() && PartitionDataOwnershipChecker.isForeign(copy(), others)
         ? Optional.of(UNNAMED)
         : owner;
   }
@@ -120,15 +121,15 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * that data has a recognized signature.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
-    return UnrecognizedPartitionData.isAnyForeign(copy(), peerCopies(all));
+    return PartitionDataOwnershipChecker.isAnyForeign(copy(), peerCopies(all));
   }
 
-  private List<UnrecognizedPartitionData.Copy> peerCopies(List<CandidateDisk> all) {
+  private List<PartitionDataOwnershipChecker.Copy> peerCopies(List<CandidateDisk> all) {
     return all.stream().filter(this::isPeer).map(CandidateDisk::copy).toList();
   }
 
-  private UnrecognizedPartitionData.Copy copy() {
-    return new UnrecognizedPartitionData.Copy(device, superblock);
+  private PartitionDataOwnershipChecker.Copy copy() {
+    return new PartitionDataOwnershipChecker.Copy(device, superblock);
   }
 
   private boolean isPeer(CandidateDisk other) {
@@ -144,7 +145,7 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    */
   public void eraseLaterOwner() throws IOException {
     if (DiskReuseDetector.find(device, metadata).isPresent()
-        || UnrecognizedPartitionData.isOn(copy())) {
+        || PartitionDataOwnershipChecker.isOn(copy())) {
       DiskReuseDetector.erase(device, metadata);
     }
   }

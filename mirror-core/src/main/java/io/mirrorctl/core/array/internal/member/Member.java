@@ -17,8 +17,8 @@ import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskId;
-import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -70,8 +70,8 @@ public final class Member {
 
   private volatile long resumeOffset;
 
-  private final AtomicReference<FailureCause> failureCause =
-      new AtomicReference<>(FailureCause.UNKNOWN);
+  private final AtomicReference<DiskFailureCause> failureCause =
+      new AtomicReference<>(DiskFailureCause.UNKNOWN);
 
   /**
    * The superblock that was most recently sent to the disk. The disk may contain this superblock
@@ -113,12 +113,12 @@ public final class Member {
   }
 
   /** Records why this node is about to fail the member. */
-  public void failed(FailureCause cause) {
-    failureCause.accumulateAndGet(cause, FailureCause::combinedWith);
+  public void failed(DiskFailureCause cause) {
+    failureCause.accumulateAndGet(cause, DiskFailureCause::combinedWith);
   }
 
   /** Returns why the member failed, as far as this node has observed it. */
-  public FailureCause failureCause() {
+  public DiskFailureCause failureCause() {
     return failureCause.get();
   }
 
@@ -142,7 +142,7 @@ public final class Member {
   }
 
   public void clearFailureCause() {
-    failureCause.set(FailureCause.UNKNOWN);
+    failureCause.set(DiskFailureCause.UNKNOWN);
   }
 
   public int devNumber() {

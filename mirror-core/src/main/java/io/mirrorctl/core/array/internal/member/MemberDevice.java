@@ -8,11 +8,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DelegatingBlockDevice;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.DiskWrapper;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.block.WriteOption;
@@ -44,7 +44,7 @@ import org.jspecify.annotations.Nullable;
  * responds. An abandoned disk receives no new requests, so it blocks at most as many threads as it
  * had requests in flight.
  */
-public final class MemberDevice extends DiskWrapper {
+public final class MemberDevice extends DelegatingBlockDevice {
   /** The failure cause that is reported for a disk whose server is shutting down. */
   public static final String SERVER_STOPPING = "its disk server announced a shutdown";
 
@@ -587,7 +587,8 @@ public final class MemberDevice extends DiskWrapper {
    * server is lost.
    */
   public boolean isUnreachableFor(long nanos) {
-    return detector.isSilentFor(nanos) && sessions().flatMap(LostSessionRecovery::lost).isPresent();
+    return detector.isSilentFor(nanos)
+        && sessions().flatMap(DiskServerSessionRecovery::lost).isPresent();
   }
 
   /**

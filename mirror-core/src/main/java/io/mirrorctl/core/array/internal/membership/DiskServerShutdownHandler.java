@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -36,8 +36,8 @@ public final class DiskServerShutdownHandler {
       System.getLogger(DiskServerShutdownHandler.class.getName());
   private static final Duration RETRY = Duration.ofSeconds(1);
 
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final BooleanSupplier reAddsByBitmap;
   private final Supplier<List<ReAddStatus>> failedDisks;
   private final Env env;
@@ -50,8 +50,8 @@ public final class DiskServerShutdownHandler {
    * @param failedDisks the progress of the automatic re-add
    */
   public DiskServerShutdownHandler(
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       BooleanSupplier reAddsByBitmap,
       Supplier<List<ReAddStatus>> failedDisks,
       Env env) {
@@ -164,7 +164,7 @@ public final class DiskServerShutdownHandler {
     if (!isReleasable(set, member)) {
       return set;
     }
-    member.failed(FailureCause.SHUTDOWN);
+    member.failed(DiskFailureCause.SHUTDOWN);
     return set.with(member, leg -> leg.with(new MemberState.Faulty(MemberDevice.SERVER_STOPPING)));
   }
 }

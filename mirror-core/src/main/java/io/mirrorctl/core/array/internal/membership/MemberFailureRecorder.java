@@ -16,7 +16,7 @@ import org.jspecify.annotations.Nullable;
  * The driver that records member failures in the superblocks, one attempt at a time. Writers wait
  * here until the failures are recorded (decision 2).
  *
- * <p>Threading: the caller must hold the lock of {@link MemberChanges}, except for {@link
+ * <p>Threading: the caller must hold the lock of {@link MemberSetManager}, except for {@link
  * #isUnsettled} and {@link #await}.
  */
 final class MemberFailureRecorder {
@@ -57,7 +57,7 @@ final class MemberFailureRecorder {
 
   /**
    * Returns whether a member failure has not been recorded yet; see {@link
-   * MemberChanges#isUnsettled}.
+   * MemberSetManager#isUnsettled}.
    */
   boolean isUnsettled() {
     return unsettled;
@@ -129,7 +129,7 @@ final class MemberFailureRecorder {
     changed.signalAll();
   }
 
-  /** Waits until all member failures are recorded; see {@link MemberChanges#awaitSettled}. */
+  /** Waits until all member failures are recorded; see {@link MemberSetManager#awaitSettled}. */
   void await() throws IOException {
     if (!unsettled) {
       return;
@@ -145,7 +145,7 @@ final class MemberFailureRecorder {
         if (unsettled
             && failure
                 != null) { // If the attempt succeeded, another member has failed in the meantime
-                           // and the loop continues.
+          // and the loop continues.
           boolean isGone = DeviceException.kindOf(failure) == IoFailure.GONE;
           throw new DeviceException(
               isGone ? IoFailure.GONE : IoFailure.OTHER,

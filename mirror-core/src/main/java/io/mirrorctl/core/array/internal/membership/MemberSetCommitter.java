@@ -29,7 +29,7 @@ import java.util.function.BooleanSupplier;
  * Finally, the new set is activated and I/O resumes. If a member fails during these steps, the
  * change starts again and also excludes that member.
  *
- * <p>Threading: {@link MemberChanges} runs one change at a time.
+ * <p>Threading: {@link MemberSetManager} runs one change at a time.
  */
 public final class MemberSetCommitter {
 
@@ -73,8 +73,8 @@ public final class MemberSetCommitter {
     void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
   }
 
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final ClusterPort cluster;
   private volatile Durability durability;
 
@@ -93,7 +93,7 @@ public final class MemberSetCommitter {
   /** The number of running urgent operations that read what other nodes have written. */
   private final AtomicInteger readings = new AtomicInteger();
 
-  MemberSetCommitter(MemberChanges members, IoGate gate, ClusterPort cluster) {
+  MemberSetCommitter(MemberSetManager members, MemberIoQuiesceGate gate, ClusterPort cluster) {
     this.members = members;
     this.gate = gate;
     this.cluster = cluster;
@@ -111,7 +111,7 @@ public final class MemberSetCommitter {
    * Applies a change to the set of members. A change that fails halfway is rolled back, so that no
    * superblock still records it.
    */
-  MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
+  MemberSet make(MemberSetManager.Step step, BooleanSupplier isDone) throws IOException {
     try {
       return commit(step, isDone);
     } catch (IOException | RuntimeException | Error e) {
@@ -126,13 +126,13 @@ public final class MemberSetCommitter {
     }
   }
 
-  private MemberSet commit(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
+  private MemberSet commit(MemberSetManager.Step step, BooleanSupplier isDone) throws IOException {
     Commit commit = new Commit(step, isDone);
     while (!commit.done) {
       gate.checkOpen();
       if (!cluster
           .isShared()) { // A shared array skips this step, because the event counts in its bitmap
-                         // headers lag by design.
+        // headers lag by design.
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
@@ -146,12 +146,12 @@ public final class MemberSetCommitter {
    * event count.
    */
   private final class Commit implements ClusterPort.SetChange {
-    private final MemberChanges.Step step;
+    private final MemberSetManager.Step step;
     private final BooleanSupplier isDone;
     private boolean done;
     private Throwable failure;
 
-    Commit(MemberChanges.Step step, BooleanSupplier isDone) {
+    Commit(MemberSetManager.Step step, BooleanSupplier isDone) {
       this.step = step;
       this.isDone = isDone;
     }
@@ -387,7 +387,7 @@ public final class MemberSetCommitter {
    * Retries a change until the superblocks agree. I/O remains suspended on all nodes until then
    * (invariant I5).
    */
-  private void makeDurable(MemberChanges.Step wanted) throws IOException {
+  private void makeDurable(MemberSetManager.Step wanted) throws IOException {
     boolean agree = false;
     while (!agree) {
       agree = attempt(wanted);
@@ -398,9 +398,9 @@ public final class MemberSetCommitter {
    * Makes one attempt, and returns whether the change is durable and active. If the result is
    * false, a member has failed and is now condemned, which means marked for exclusion.
    */
-  private boolean attempt(MemberChanges.Step step) throws IOException {
+  private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();
-    MemberChanges.Proposal proposal = members.propose(step, newestEvents + 1);
+    MemberSetManager.Proposal proposal = members.propose(step, newestEvents + 1);
     MemberSet next = proposal.set();
     List<ParallelMemberIo.Failure> failures;
     try {

@@ -9,7 +9,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 public final class SpareAssigner {
   private static final System.Logger LOG = System.getLogger(SpareAssigner.class.getName());
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final Executor changes;
   private final boolean areTaken;
   private final boolean shared;
@@ -23,7 +23,7 @@ public final class SpareAssigner {
    * @param areTaken false if spares remain spares
    * @param shared whether other nodes use the array too
    */
-  SpareAssigner(MemberChanges members, Executor changes, boolean areTaken, boolean shared) {
+  SpareAssigner(MemberSetManager members, Executor changes, boolean areTaken, boolean shared) {
     this.members = members;
     this.changes = changes;
     this.areTaken = areTaken;

@@ -22,7 +22,7 @@ import java.util.stream.Stream;
  * <p>Threading: any thread.
  */
 public final class UnreachableDiskHandler {
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ClusterPort cluster;
   private final BooleanSupplier reAdds;
   private final Ticker ticker;
@@ -39,7 +39,7 @@ public final class UnreachableDiskHandler {
    * @param reAdds whether a failed member will be re-added automatically
    */
   public UnreachableDiskHandler(
-      MemberChanges members, ClusterPort cluster, BooleanSupplier reAdds, Ticker ticker) {
+      MemberSetManager members, ClusterPort cluster, BooleanSupplier reAdds, Ticker ticker) {
     this.members = members;
     this.cluster = cluster;
     this.reAdds = reAdds;

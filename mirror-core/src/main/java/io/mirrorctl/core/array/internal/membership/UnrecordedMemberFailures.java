@@ -20,7 +20,7 @@ import java.util.function.Predicate;
 
 /**
  * The members whose failure has been detected but is not recorded in the superblocks yet. This
- * class is not thread-safe; {@link MemberChanges} guards it.
+ * class is not thread-safe; {@link MemberSetManager} guards it.
  */
 final class UnrecordedMemberFailures {
   private final Map<Member, Verdict> verdicts = new LinkedHashMap<>();

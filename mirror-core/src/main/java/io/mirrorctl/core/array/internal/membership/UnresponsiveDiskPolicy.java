@@ -28,17 +28,21 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
  */
 public final class UnresponsiveDiskPolicy {
-  private final IoGate gate;
+  private final MemberIoQuiesceGate gate;
   private final DiskWatchdog watch;
   private final Env env;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final ClusterPort cluster;
 
   /** The time since which each member has had no connection while another member was healthy. */
   private Map<Member, Long> disconnectedSince = Map.of();
 
   public UnresponsiveDiskPolicy(
-      MemberChanges members, IoGate gate, DiskWatchdog watch, ClusterPort cluster, Env env) {
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
+      DiskWatchdog watch,
+      ClusterPort cluster,
+      Env env) {
     this.gate = gate;
     this.watch = watch;
     this.env = env;

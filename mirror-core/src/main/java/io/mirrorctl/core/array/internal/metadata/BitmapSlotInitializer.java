@@ -6,7 +6,7 @@ import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
-import io.mirrorctl.core.format.WriteTraceCounter;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
@@ -22,11 +22,15 @@ public final class BitmapSlotInitializer {
 
   static void write(BlockDevice device, BitmapArea area, int slot, BitmapHeader header)
       throws IOException {
-    write(device, area, slot, header, WriteTraceCounter.NONE);
+    write(device, area, slot, header, RollbackDetectionCounter.NONE);
   }
 
   public static void write(
-      BlockDevice device, BitmapArea area, int slot, BitmapHeader header, WriteTraceCounter trace)
+      BlockDevice device,
+      BitmapArea area,
+      int slot,
+      BitmapHeader header,
+      RollbackDetectionCounter trace)
       throws IOException {
     write(device, area, slot, header, trace, ALL_CLEAR);
   }
@@ -44,7 +48,7 @@ public final class BitmapSlotInitializer {
           area,
           slot,
           header,
-          WriteTraceCounter.NONE,
+          RollbackDetectionCounter.NONE,
           slot == 0 && !clean ? ALL_SET : ALL_CLEAR);
     }
   }
@@ -54,7 +58,7 @@ public final class BitmapSlotInitializer {
       BitmapArea area,
       int slot,
       BitmapHeader header,
-      WriteTraceCounter trace,
+      RollbackDetectionCounter trace,
       byte bits)
       throws IOException {
     ByteBuffer page = ByteBuffer.allocate(PAGE_BYTES);
@@ -65,7 +69,7 @@ public final class BitmapSlotInitializer {
         page.put(0, BitmapHeaderCodec.encode(header), 0, BitmapHeaderCodec.BYTES);
       }
       boolean isLast = number == area.geometry().pages() - 1;
-      if (isLast && trace.isKnown() && WriteTraceCounter.hasRoom(area.geometry().chunks())) {
+      if (isLast && trace.isKnown() && RollbackDetectionCounter.hasRoom(area.geometry().chunks())) {
         trace.encodeInto(page);
       }
       device.write(

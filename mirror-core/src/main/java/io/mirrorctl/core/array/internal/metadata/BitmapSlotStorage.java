@@ -6,8 +6,8 @@ import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.BitmapPage;
 import io.mirrorctl.core.bitmap.BitmapStorage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -21,8 +21,8 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapSlotImage;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -38,7 +38,7 @@ import java.util.Set;
  */
 public final class BitmapSlotStorage implements BitmapStorage {
   private final MemberWriteDispatcher writes;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final int slot;
   private final boolean inMemory;
   private volatile BitmapGeometry geometry;
@@ -48,7 +48,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   public BitmapSlotStorage(
       MemberWriteDispatcher writes,
-      MemberChanges members,
+      MemberSetManager members,
       int slot,
       BitmapGeometry geometry,
       boolean inMemory) {
@@ -191,7 +191,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
   void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
     BitmapArea area = area(member.superblock(), geometry, own.slots());
     BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
-    WriteTraceCounter[] traces = inSyncTraces(own.slots());
+    RollbackDetectionCounter[] traces = inSyncTraces(own.slots());
     for (int number = 0; number < own.slots(); number++) {
       if (number != slot && !inUse.contains(number)) {
         BitmapSlotInitializer.write(member.device(), area, number, vacant, traces[number]);
@@ -204,9 +204,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
    * in-sync member is ignored, because it must not fail the new member. At worst, a missing counter
    * causes a full rebuild later.
    */
-  private WriteTraceCounter[] inSyncTraces(int slots) {
-    var traces = new WriteTraceCounter[slots];
-    Arrays.fill(traces, WriteTraceCounter.NONE);
+  private RollbackDetectionCounter[] inSyncTraces(int slots) {
+    var traces = new RollbackDetectionCounter[slots];
+    Arrays.fill(traces, RollbackDetectionCounter.NONE);
     for (MirrorLeg leg : members.readable()) {
       try {
         CandidateDisk source = CandidateDisk.read(leg.member().device());
@@ -350,8 +350,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   /** Durably clears another node's slot on every member that receives writes. */
   public void clear(int other, BitmapHeader own) throws IOException {
     BitmapHeader empty = own.toBuilder().events(0).build();
-    WriteTraceCounter last = traceOf(other);
-    WriteTraceCounter next = last.isKnown() ? last.next(1) : last;
+    RollbackDetectionCounter last = traceOf(other);
+    RollbackDetectionCounter next = last.isKnown() ? last.next(1) : last;
     writes.toReceivers(leg -> {
       BitmapSlotInitializer.write(
           leg.member().device(),
@@ -364,8 +364,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /** Returns the highest trace of a slot on any in-sync member. */
-  private WriteTraceCounter traceOf(int other) throws IOException {
-    WriteTraceCounter last = WriteTraceCounter.NONE;
+  private RollbackDetectionCounter traceOf(int other) throws IOException {
+    RollbackDetectionCounter last = RollbackDetectionCounter.NONE;
     for (MirrorLeg leg : members.readable()) {
       BlockDevice device = leg.member().device();
       last = last.max(CandidateDisk.read(device).metadata().readTrace(device, other));

@@ -8,8 +8,8 @@ import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.MemberVerifier.Mismatch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
@@ -67,7 +67,7 @@ public final class DiskIdentityMonitor {
     CLOSE
   }
 
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MemberVerifier proof;
   private final boolean isShared;
   private final Consumer<ArrayEvent> events;
@@ -77,7 +77,7 @@ public final class DiskIdentityMonitor {
   private volatile Consumer<String> whenLastIsLost = _ -> {};
 
   public DiskIdentityMonitor(
-      MemberChanges members,
+      MemberSetManager members,
       MemberVerifier proof,
       boolean isShared,
       Consumer<ArrayEvent> events,

@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.metadata;
 
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.BitmapPage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -14,10 +14,10 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.core.format.WriteTraceCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -28,12 +28,13 @@ import java.util.UUID;
  * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an
  * array expects. The check only reads, and holds no lock while reading.
  *
- * <p>A member in use must have the latest event count and the latest {@link WriteTraceCounter} of
- * each slot, because an older state that was restored from a snapshot lacks writes. For a disk that
- * is not in use, only the UUIDs matter, because the disk is rebuilt when it returns.
+ * <p>A member in use must have the latest event count and the latest {@link
+ * RollbackDetectionCounter} of each slot, because an older state that was restored from a snapshot
+ * lacks writes. For a disk that is not in use, only the UUIDs matter, because the disk is rebuilt
+ * when it returns.
  */
 public final class MemberVerifier {
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final WriteIntentBitmap bitmap;
   private final int slot;
   private final boolean isShared;
@@ -47,7 +48,7 @@ public final class MemberVerifier {
    * @param isAlone whether no other node may write
    */
   public MemberVerifier(
-      MemberChanges members,
+      MemberSetManager members,
       WriteIntentBitmap bitmap,
       int slot,
       boolean isShared,
@@ -137,7 +138,7 @@ public final class MemberVerifier {
     return found.events()
             == known
                 .events() // Compare offsets only at the same event count, because the rebuild may
-                          // otherwise have restarted from the beginning.
+        // otherwise have restarted from the beginning.
         && found.has(SuperblockFeature.RECOVERY_OFFSET)
         && known.has(SuperblockFeature.RECOVERY_OFFSET)
         && found.recoveryOffset() < known.recoveryOffset();
@@ -169,11 +170,11 @@ public final class MemberVerifier {
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
     if (!found.has(SuperblockFeature.BITMAP_OFFSET)
-        || !WriteTraceCounter.hasRoom(geometry.chunks())
+        || !RollbackDetectionCounter.hasRoom(geometry.chunks())
         || disk.blockSizes().minimum() > BitmapPage.BYTES) {
       return Optional.empty();
     }
-    WriteTraceCounter left = bitmap.trace();
+    RollbackDetectionCounter left = bitmap.trace();
     // Read the other members' traces before this disk's, because a node writes its next trace only
     // after the previous trace has reached all members.
     long[] least =
@@ -188,7 +189,7 @@ public final class MemberVerifier {
     return lacking.filter(_ ->
         !members.isCondemned(
                 member) // Ignore a member that is being excluded, because it is already known to
-                        // have missed bitmap pages.
+            // have missed bitmap pages.
             && bitmap.geometry().equals(geometry));
   }
 
@@ -198,9 +199,9 @@ public final class MemberVerifier {
       BitmapGeometry geometry,
       int of,
       long least,
-      WriteTraceCounter left)
+      RollbackDetectionCounter left)
       throws IOException {
-    WriteTraceCounter its;
+    RollbackDetectionCounter its;
     try {
       its = readTrace(disk::read, found, geometry, of);
     } catch (DeviceException e) {
@@ -244,11 +245,11 @@ public final class MemberVerifier {
     return (offset, into) -> member.device().read(offset, into, true);
   }
 
-  private static WriteTraceCounter readTrace(
+  private static RollbackDetectionCounter readTrace(
       Read read, Superblock of, BitmapGeometry geometry, int slot) throws IOException {
     long last =
         BitmapSlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
-    return WriteTraceCounter.ofPage(readPage(read, last));
+    return RollbackDetectionCounter.ofPage(readPage(read, last));
   }
 
   private static ByteBuffer readPage(Read read, long offset) throws IOException {

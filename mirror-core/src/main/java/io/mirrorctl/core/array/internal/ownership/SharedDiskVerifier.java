@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.OwnershipClaimArea;
@@ -25,7 +25,7 @@ import java.util.UUID;
  */
 public final class SharedDiskVerifier {
   /** How long a node that is able to write may leave its claim unchanged. */
-  private static final long TIMEOUT_MILLIS = 3L * OwnershipClaims.INTERVAL_MILLIS;
+  private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.INTERVAL_MILLIS;
 
   /**
    * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's
@@ -35,7 +35,7 @@ public final class SharedDiskVerifier {
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
 
   private final UUID uuid;
-  private final MemberChanges members;
+  private final MemberSetManager members;
   private final MetadataAreas areas;
   private final Env env;
   private final ClusterPort cluster;
@@ -70,7 +70,7 @@ public final class SharedDiskVerifier {
   }
 
   public SharedDiskVerifier(
-      UUID uuid, MemberChanges members, MetadataAreas areas, ClusterPort cluster, Env env) {
+      UUID uuid, MemberSetManager members, MetadataAreas areas, ClusterPort cluster, Env env) {
     this.uuid = uuid;
     this.members = members;
     this.areas = areas;

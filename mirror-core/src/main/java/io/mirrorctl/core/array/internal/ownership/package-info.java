@@ -2,10 +2,10 @@
  * Ownership records on the disks, which keep nodes outside the cluster from using a clustered
  * array.
  *
- * <p>{@link OwnershipClaims} writes and renews this node's record, and {@link OwnerLivenessMonitor}
- * determines whether another record is still being renewed. {@link InUseDiskGuard} refuses to
- * overwrite a disk that is in use, and {@link SharedDiskVerifier} checks that all nodes use the
- * same disks.
+ * <p>{@link OwnershipClaimManager} writes and renews this node's record, and {@link
+ * OwnerLivenessMonitor} determines whether another record is still being renewed. {@link
+ * InUseDiskGuard} refuses to overwrite a disk that is in use, and {@link SharedDiskVerifier} checks
+ * that all nodes use the same disks.
  *
  * <p>Not API: may change in any release.
  */

@@ -12,7 +12,7 @@ import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -345,7 +345,7 @@ final class MemberChangeOutcome {
           leg.member() + " is in use on other nodes and cannot be read here");
     }
     if (own == null && leg.receives()) {
-      leg.member().failed(FailureCause.UNREACHABLE);
+      leg.member().failed(DiskFailureCause.UNREACHABLE);
     }
     return new MemberState.Faulty(
         own == null

@@ -5,16 +5,16 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ChecksumControl;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
+import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
-import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
@@ -23,19 +23,19 @@ import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.LostSessionRecovery;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -59,23 +59,23 @@ public final class PeerRequestHandler implements ArrayControl {
   private final MaxMemberSectorSize unit;
   private final RangeLock ranges;
   private final SuspendedWriteRanges suspended;
-  private final SyncThreadGate syncGate;
-  private final ArrayHalt halt;
+  private final ResyncThreadCoordinator syncGate;
+  private final ArrayIoHalter halt;
   private final MemberWriteDispatcher writes;
   private final SuperblockWriter superblocks;
   private final DiskWatchdog watch;
   private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final BitmapSlotStorage storage;
   private final WriteIntentBitmap bitmap;
   private final PendingMemberChange proposed;
   private final RemovedDiskIoTracker removed;
   private final ArrayChecksums checksums;
   private final ArrayLifecycle use;
-  private final RedoTakeover redo;
+  private final DeadNodeAtomicWriteReplayer redo;
 
   /** Whether another node has paused this node's I/O through {@link #hold}. */
   private final AtomicBoolean held = new AtomicBoolean();
@@ -88,12 +88,12 @@ public final class PeerRequestHandler implements ArrayControl {
 
   public PeerRequestHandler(
       MaxMemberSectorSize unit,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
       SuspendedWriteRanges suspended,
-      SyncThreadGate syncGate,
-      ArrayHalt halt,
+      ResyncThreadCoordinator syncGate,
+      ArrayIoHalter halt,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
@@ -105,7 +105,7 @@ public final class PeerRequestHandler implements ArrayControl {
       Env env,
       RemovedDiskIoTracker removed,
       ArrayChecksums checksums,
-      RedoTakeover redo,
+      DeadNodeAtomicWriteReplayer redo,
       ArrayLifecycle use) {
     this.unit = unit;
     this.ranges = ranges;
@@ -160,7 +160,8 @@ public final class PeerRequestHandler implements ArrayControl {
    * the checkpoint is used only if all nodes are known to perform it.
    */
   private void resumeFrom(Member member, Superblock own) {
-    member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
+    member.resumeOffset(
+        members.agreement().allEnabled() ? NewMemberDiskInitializer.checkpoint(own) : 0);
   }
 
   @Override
@@ -264,7 +265,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
-  public Optional<LostSessionRecovery> sessions(int number) {
+  public Optional<DiskServerSessionRecovery> sessions(int number) {
     return device(number).flatMap(MemberDevice::sessions);
   }
 
@@ -529,7 +530,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
-  public ChecksumControl checksums() {
+  public PeerChecksumRequestHandler checksums() {
     return checksums;
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.sync;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PostLeaseWriteImpact;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumBlockUnits;
+import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
 import io.mirrorctl.core.array.internal.integrity.MemberCopyReconciler;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
@@ -16,9 +16,9 @@ import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
@@ -66,8 +66,8 @@ public final class RangeCopy {
   private final MetadataAreas areas;
   private final ClusterPort cluster;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
-  private final MemberChanges members;
-  private final IoGate gate;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
   private final ReadRepair repair;
   private final ArrayChecksums checksums;
   private final ReadBalancingStrategy policy;
@@ -77,8 +77,8 @@ public final class RangeCopy {
   public RangeCopy(
       ReadBalancingStrategy policy,
       MaxMemberSectorSize unit,
-      MemberChanges members,
-      IoGate gate,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
       RangeLock ranges,
       MemberWriteDispatcher writes,
       MetadataAreas areas,
@@ -229,7 +229,7 @@ public final class RangeCopy {
     List<MirrorLeg> inSync = members.readable();
     if (!equalizes
         && (inSync.size() < 2
-            || (!cluster.isShared() && ChecksumBlockUnits.areAllKnown(expected)))) {
+            || (!cluster.isShared() && ChecksumBlockSectorConverter.areAllKnown(expected)))) {
       return false;
     }
     gate.enter();

@@ -11,9 +11,9 @@ import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.SyncThreadGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
@@ -33,8 +33,8 @@ import java.util.OptionalLong;
 public final class SyncPass {
   private final MemberWriteDispatcher writes;
   private final ClusterPort cluster;
-  private final SyncThreadGate syncGate;
-  private final MemberChanges members;
+  private final ResyncThreadCoordinator syncGate;
+  private final MemberSetManager members;
   private final RangeCopy copy;
   private final ArrayChecksums checksums;
   private final WriteIntentBitmap bitmap;
@@ -75,8 +75,8 @@ public final class SyncPass {
    */
   public SyncPass(
       MaxMemberSectorSize unit,
-      MemberChanges members,
-      SyncThreadGate syncGate,
+      MemberSetManager members,
+      ResyncThreadCoordinator syncGate,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,

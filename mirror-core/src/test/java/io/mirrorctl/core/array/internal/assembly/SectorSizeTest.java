@@ -218,9 +218,10 @@ class SectorSizeTest {
       refused(
           ArrayException.Reason.PROTECTED,
           "4096-byte sectors of a, b",
-          () -> Assembly.read("test", disks, ArrayOptions.DEFAULT, port, watch));
-      Assembly forced =
-          Assembly.read("test", disks, ArrayOptions.DEFAULT.withForce(true), port, watch);
+          () -> AssembledArrayState.read("test", disks, ArrayOptions.DEFAULT, port, watch));
+      AssembledArrayState forced =
+          AssembledArrayState.read(
+              "test", disks, ArrayOptions.DEFAULT.withForce(true), port, watch);
       assertThat(forced.sectorSize().bytes()).isEqualTo(512);
       assertThat(forced.sectorSize().warning("test", forced.unit(), true)).isPresent();
     }

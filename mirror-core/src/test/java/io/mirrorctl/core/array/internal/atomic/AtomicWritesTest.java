@@ -214,7 +214,8 @@ class AtomicWritesTest {
         CrashBench.assemble(CrashBench.create(BitmapKind.INTERNAL, 2), true, Runnable::run);
     long size = small.device().sizeBytes();
 
-    assertThatThrownBy(() -> small.redo().create(false)).hasMessageContaining("too few");
+    assertThatThrownBy(() -> small.redo().create(false))
+        .hasMessageContaining("too small for atomic writes");
     assertThat(small.device().sizeBytes()).isEqualTo(size);
   }
 

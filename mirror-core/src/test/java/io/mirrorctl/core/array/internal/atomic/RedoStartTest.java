@@ -21,7 +21,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.RedoArea;
-import io.mirrorctl.core.format.RedoCodec;
+import io.mirrorctl.core.format.RedoRecordCodec;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
@@ -243,7 +243,7 @@ class RedoStartTest {
     long bytes = own.size() * SectorRange.SECTOR_BYTES;
     var area = new RedoArea(RedoArea.startIn(bytes, 1, 4096), 1, 4096);
     ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
-    RedoCodec.encodeInto(label, area, own.setUuid());
+    RedoRecordCodec.encodeInto(label, area, own.setUuid());
     for (SimDisk disk : clustered) {
       disk.corrupt(own.dataOffset() * SectorRange.SECTOR_BYTES + area.label(), label.array());
       ArrayRig.rewrite(disk, superblock -> superblock.keepsRedo(true));

@@ -126,7 +126,7 @@ class PlantedChecksumBugsTest {
                     "rangeHeld ? null : ranges.acquire(blocks)",
                     "offset >= 0 ? null : ranges.acquire(blocks)")
                 .with(
-                    "core/array/internal/integrity/ResyncConsistencyGuard",
+                    "core/array/internal/integrity/ChecksumResyncIoGuard",
                     "!ranges.isFree(range)",
                     "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
@@ -194,7 +194,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C14",
                 "a node keeps its pending checksums after its maintenance turn ends",
-                "array/internal/integrity/ChecksumMaintenance",
+                "array/internal/integrity/BackgroundChecksumUpdater",
                 "kept.table().forgetNotes();",
                 ""),
             "internal.integrity.SharedChecksumsTest#aNodeKeepsNoPartOfAPageForItsNextTurn",

@@ -71,7 +71,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
-                "core/array/internal/integrity/ResyncConsistencyGuard",
+                "core/array/internal/integrity/ChecksumResyncIoGuard",
                 "if (kept.isPresent()) {",
                 "if (false) {"),
             SIMULATION,
@@ -79,7 +79,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source8: checksums remain valid after a crash",
-                "core/array/internal/assembly/Assembly",
+                "core/array/internal/assembly/AssembledArrayState",
                 "loadSlot(candidate, slot, bitmap, false);",
                 "loadSlot(candidate, slot, bitmap, true);"),
             "internal.integrity.RecoverySourceTest#afterARestartAReturningCopyIsListedButDoesNotWin",
@@ -103,7 +103,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
-                "core/array/internal/integrity/ResyncConsistencyGuard",
+                "core/array/internal/integrity/ChecksumResyncIoGuard",
                 "!ranges.isFree(range)",
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",
@@ -135,7 +135,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source15: a hole is reported on the evidence of a single member",
-                "core/array/internal/integrity/VerifiedHoleReporter",
+                "core/array/internal/integrity/HoleVerifyingExtentReader",
                 "isData || isConfirmed",
                 "true || isConfirmed"),
             "internal.integrity.RecoverySourceTest#onlyConfirmedHolesAreReported",

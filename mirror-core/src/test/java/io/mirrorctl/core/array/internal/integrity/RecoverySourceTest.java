@@ -243,7 +243,7 @@ class RecoverySourceTest {
 
     write(bench.array, 1, 2);
     bench.restart();
-    assertThat(bench.array.damage().summary()).isEqualTo(new DamageSummary(0, 0, 0));
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 0));
   }
 
   @Test
@@ -259,7 +259,7 @@ class RecoverySourceTest {
 
     bench.assertEverywhere(12, 1);
     bench.assertEverywhere(15, 7);
-    assertThat(bench.array.damage().summary()).isEqualTo(new DamageSummary(0, 0, 0));
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 0));
   }
 
   @Test
@@ -269,11 +269,11 @@ class RecoverySourceTest {
     bench.corrupt(1, 6, 9);
     var _ = check(bench.array, new Correction.Off());
     bench.restart();
-    assertThat(bench.array.damage().summary()).isEqualTo(new DamageSummary(8, 8, 0));
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(8, 8, 0));
 
     var _ = check(bench.array, new Correction.FromReader());
     bench.restart();
-    assertThat(bench.array.damage().summary()).isEqualTo(new DamageSummary(0, 0, 0));
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 0));
     assertThat(bench.findings().wrongBlocks().values()).containsExactly(1L);
   }
 

@@ -6,10 +6,10 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.membership.IoGate;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.membership.MemberChangesTest;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.MemberSetManagerTest;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.schedule.DeterministicScheduler;
@@ -164,26 +164,30 @@ class AccessInterleavingsTest {
 
     @Override
     public void start(DeterministicScheduler threads) {
-      MemberSet set = MemberChangesTest.twoMembers();
-      var gate = new IoGate(Ticker.systemTicker());
+      MemberSet set = MemberSetManagerTest.twoMembers();
+      var gate = new MemberIoQuiesceGate(Ticker.systemTicker());
       var members =
-          new MemberChanges(
+          new MemberSetManager(
               set,
               gate,
               ClusterPort.singleNode(),
               false,
               env(_ -> {})); // The write must wait for the other node's change.
-      members.commits().writeBy(new MemberChangesTest.Superblocks());
+      members.commits().writeBy(new MemberSetManagerTest.Superblocks());
       var suspended = new SuspendedWriteRanges(true, Ticker.systemTicker());
       var writes =
           new MemberWriteDispatcher(
-              new MemberWrite.Context(members, gate, suspended, env(Runnable::run)), _ -> {});
+              new MirroredWriteOperation.Context(members, gate, suspended, env(Runnable::run)),
+              _ -> {});
       threads.start(
           "write",
           () -> {
             writes
                 .write(
-                    LEFT, MemberWrite.Durable.NOTHING, () -> {}, leg -> written.add(leg.member()))
+                    LEFT,
+                    MirroredWriteOperation.Durable.NOTHING,
+                    () -> {},
+                    leg -> written.add(leg.member()))
                 .runUntilAcknowledgeable();
             assertThat(written).as("who has an acknowledged write").hasSize(2);
           });
@@ -208,7 +212,7 @@ class AccessInterleavingsTest {
     // Other threads may also run between the write's last request and its acknowledgement.
     var late =
         Patch.of(
-            MemberWrite.class,
+            MirroredWriteOperation.class,
             "    gate.exit();\n  }\n",
             "    gate.exit();\n    io.mirrorctl.core.schedule.DeterministicScheduler.point();\n  }\n");
     assertThat(ScheduleExplorer.of(WriteBesideAnInterruptedChange.class, late).explore(2))

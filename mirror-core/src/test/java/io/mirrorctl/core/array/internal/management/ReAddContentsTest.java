@@ -76,7 +76,7 @@ class ReAddContentsTest {
     array.clearIdleBits();
     array.members().fail(disk.name());
     disk.corrupt(ArrayRig.dataStart(disk), new byte[16 * CHUNK]);
-    DiskPreparation.markForFullRebuild(CandidateDisk.read(disk));
+    NewMemberDiskInitializer.markForFullRebuild(CandidateDisk.read(disk));
     array.members().reAdd(disk.name());
     assertThat(rebuild(array, CHECKPOINT)).hasSize(8);
     array.members().fail(disk.name());

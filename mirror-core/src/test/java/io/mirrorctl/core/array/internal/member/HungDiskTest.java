@@ -21,7 +21,7 @@ import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.StuckDisk;
-import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -242,7 +242,7 @@ class HungDiskTest {
     try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
       BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
-      MemberChanges.Step step =
+      MemberSetManager.Step step =
           set -> {
             if (looks.incrementAndGet() > 1) { // I/O is not held during the first probe.
               incoming.read(0, ByteBuffer.allocate(4096));

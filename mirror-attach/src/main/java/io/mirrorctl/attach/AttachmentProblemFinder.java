@@ -1,0 +1,87 @@
+package io.mirrorctl.attach;
+
+import com.google.common.base.Ascii;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Finds the problems of this host's attachments. Attachments run in separate processes, so the node
+ * reads their state files.
+ */
+public final class AttachmentProblemFinder {
+  private AttachmentProblemFinder() {}
+
+  /** Makes a node report the problems of this host's attachments. */
+  public static void reportThrough(NodeDaemon node) {
+    node.watchAttachments(() ->
+        find(
+            AttachmentStatus.ofThisHost(),
+            node.name(),
+            node.socket(),
+            () -> node.ask(new NodeRequest.Status()).stream().map(ArraySummary::name).toList()));
+  }
+
+  /**
+   * Returns the attachment problems that the given node reports. The host's main node reports all
+   * attachments, because an attachment can be waiting while no node runs its array. Any other node
+   * reports only the attachments of its own arrays.
+   */
+  static List<Problem> find(
+      List<AttachmentStatus> attachments,
+      String node,
+      Optional<Path> socket,
+      Await.Task<List<String>> arrays)
+      throws IOException {
+    List<Problem> all = attachments.stream().flatMap(one -> problem(one, node).stream()).toList();
+    if (all.isEmpty() || socket.equals(Optional.of(ControlSocket.SERVICE_PATH))) {
+      return all;
+    }
+    List<String> own = arrays.run();
+    return all.stream().filter(problem -> own.contains(problem.array())).toList();
+  }
+
+  private static Optional<Problem> problem(AttachmentStatus attachment, String node) {
+    String fault =
+        switch (attachment.state()) {
+          case SERVING, DETACHING -> "";
+          case RELOAD_FAILED -> "still runs the previous version";
+          case WAITING_FOR_NODE -> "is waiting for a node";
+          case WAITING_FOR_SPACE -> "is waiting for free space";
+          case RESTARTING -> "is restarting";
+          case FAILED, DEAD -> "fails every request";
+        };
+    if (fault.isEmpty()) {
+      return Optional.empty();
+    }
+    ProblemCode code =
+        attachment.state() == AttachmentStatus.State.RELOAD_FAILED
+            ? ProblemCode.ATTACHMENT_OUTDATED
+            : ProblemCode.ATTACHMENT_STALLED;
+    String remedy = attachment.remedy();
+    return Optional.of(
+        new Problem(
+            code.toString(),
+            code.severity(),
+            attachment.array(),
+            attachment.array(),
+            List.of(node),
+            attachment.since(),
+            "The attachment of %s on the host of node %s %s%s."
+                .formatted(
+                    attachment.array(),
+                    node,
+                    fault,
+                    attachment.detail().isEmpty() ? "" : ": " + attachment.detail()),
+            Ascii.toUpperCase(remedy.substring(0, 1)) + remedy.substring(1) + ".",
+            Optional.empty()));
+  }
+}

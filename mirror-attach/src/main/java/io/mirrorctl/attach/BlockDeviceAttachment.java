@@ -1,0 +1,666 @@
+package io.mirrorctl.attach;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
+import io.mirrorctl.attach.worker.RequestLog;
+import io.mirrorctl.attach.worker.UsableNodeFinder;
+import io.mirrorctl.attach.worker.WorkerConfig;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * Provides an array as a block device on this host for as long as this process runs.
+ *
+ * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
+ * process serves the device's requests and can be replaced at any time ({@link
+ * AttachWorkerSupervisor}).
+ *
+ * <p>If this process is killed, the device fails, and a file system on the device gets I/O errors.
+ * All data that was synced is safely on the array. The next attachment with the same name unmounts
+ * and removes the leftover device.
+ */
+public final class BlockDeviceAttachment implements Closeable {
+  private static final System.Logger LOG = System.getLogger(BlockDeviceAttachment.class.getName());
+
+  /** The beginning of the message that an attachment logs while it cannot reach any node. */
+  static final String WAITS = "waits for a node";
+
+  private static final String SEE_LIST = "see mirrorctl attach --list";
+
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
+  private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
+
+  /**
+   * How long programs that use the device can delay a shutdown. systemd kills such programs after
+   * 90 s.
+   */
+  private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
+
+  /** The exit status of blkid when it recognizes nothing on the disk. */
+  private static final int NOTHING_FOUND = 2;
+
+  /**
+   * The settings for an attachment.
+   *
+   * @param nodes the nodes through which the array can be reached, in the order in which they are
+   *     tried
+   * @param at the directory at which to mount the device
+   * @param mountOptions the mount options, in the format of {@code mount -o}; may be empty
+   * @param patient whether to wait for a node if none can be reached
+   */
+  public record Request(
+      String array,
+      List<NbdUri> nodes,
+      NbdClientTls tls,
+      BlockDeviceBackend via,
+      Optional<Path> at,
+      String mountOptions,
+      boolean patient) {}
+
+  private final Request request;
+  private final LockFile lock;
+
+  /** The connection that reserves the array until the first worker takes over. */
+  private final NbdDevice firstConnection;
+
+  private final AttachedDeviceGeometry geometry;
+  private final NativeFileDescriptor requestLog;
+  private final AttachWorkerSupervisor supervisor;
+  private final Env env;
+
+  /** Held while the device is being created or removed. */
+  private final ReentrantLock lifecycleLock = new ReentrantLock();
+
+  private volatile boolean closed;
+
+  private Closeable writebackSocket = () -> {};
+  private List<Path> reportedSwap = List.of();
+  private Optional<Future<?>> watch = Optional.empty();
+
+  /** The last size to which the kernel refused to grow the device. */
+  private long refusedSize;
+
+  private volatile AttachmentStateTracker.Snapshot state =
+      new AttachmentStateTracker.Snapshot(AttachmentStatus.State.SERVING, "", "");
+  private volatile Instant stateSince;
+  private volatile Optional<Path> device = Optional.empty();
+  private volatile boolean ending;
+  private volatile boolean detachAnnounced;
+
+  /** Whether programs have prevented the device from being detached for {@link #USERS_TIMEOUT}. */
+  private volatile boolean blockedByUsers;
+
+  /** Whether the attachment is recorded in this host's list of attachments. */
+  private volatile boolean listed;
+
+  private BlockDeviceAttachment(Request request, LockFile lock, Env env) throws IOException {
+    this.request = request;
+    this.lock = lock;
+    this.env = env;
+    var self = new ExclusiveClientAttachLock.Client(identity(), hostName());
+    UsableNodeFinder.Found<NbdDevice> found = connect(self);
+    firstConnection = found.connection();
+    geometry =
+        new AttachedDeviceGeometry(
+            firstConnection.sizeBytes(),
+            firstConnection.blockSizes().minimum(),
+            firstConnection.features().contains(DeviceFeature.DISCARD_ZEROES));
+    requestLog = RequestLog.create(geometry.bytes());
+    stateSince = env.wallClock().instant();
+    var config =
+        new WorkerConfig(
+            request.nodes(),
+            request.tls(),
+            self,
+            firstConnection.description(),
+            geometry,
+            request.via() == BlockDeviceBackend.FUSE,
+            requestLog.path());
+    var workerState =
+        new AttachmentStateTracker(
+            request.array(), request.nodes(), found.node(), this::stateChanged);
+    supervisor =
+        new AttachWorkerSupervisor(
+            config,
+            AttachedArray.directory(request.array()),
+            workerState,
+            new SupervisedDevice(),
+            env);
+  }
+
+  private final class SupervisedDevice implements AttachWorkerSupervisor.Device {
+    @Override
+    public void resize(long bytes) {
+      grow(bytes);
+    }
+
+    @Override
+    public void closed() {
+      deviceEnded();
+    }
+
+    @Override
+    public List<Path> directories() throws IOException {
+      Optional<Path> disk = device;
+      return disk.isPresent() ? BlockDeviceBackend.directories(disk.get()) : List.of();
+    }
+  }
+
+  /**
+   * Attaches an array, and mounts it if the request says so.
+   *
+   * @param begun receives the attachment before anything is created that would need cleanup. From
+   *     then on, any thread may close the attachment; closing waits until the setup has finished
+   * @throws CommandException if the array is already attached on this host or another one
+   */
+  public static BlockDeviceAttachment start(
+      Request request, Consumer<BlockDeviceAttachment> begun, Env env) throws IOException {
+    String name = request.array();
+    Path _ = makeDirectory(name);
+    LockFile lock = AttachedArray.lock(name).orElseThrow(() -> attachedAlready(name, SEE_LIST));
+    BlockDeviceAttachment attachment = null;
+    boolean done = false;
+    disableOomKiller();
+    ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
+    try {
+      Optional<AttachedArray> left = AttachedArray.find(name);
+      if (left.isPresent()) { // A process that was killed has left this attachment behind.
+        left.get().unmount(env);
+        left.get().disconnect(false, env);
+        left.get().deleteFiles();
+      }
+      attachment = new BlockDeviceAttachment(request, lock, env);
+      ReloadSignal.handle(attachment.supervisor::reload);
+      attachment.setUp(begun);
+      done = true;
+      return attachment;
+    } finally {
+      if (!done) {
+        if (attachment == null) {
+          lock.close();
+        } else {
+          attachment.close();
+        }
+      }
+    }
+  }
+
+  static Path makeDirectory(String name) throws IOException {
+    Path directory = AttachedArray.directory(name);
+    Files.createDirectories(
+        directory,
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    return directory;
+  }
+
+  /**
+   * Verifies that the array is not attached on this host.
+   *
+   * @param at the directory at which the array is to be mounted, if any
+   * @throws CommandException if the array is already attached; the message may include the command
+   *     that mounts it at that directory
+   */
+  public static void checkFree(String name, Optional<Path> at) throws IOException {
+    Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
+    if (found.isPresent()) {
+      AttachedArray attached = found.get();
+      String advice = SEE_LIST;
+      if (at.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
+        String directory = ShellQuoter.of(at.get().toString());
+        advice = "to mount it: mount %s %s".formatted(attached.device().get(), directory);
+      }
+      throw attachedAlready(name, advice);
+    }
+  }
+
+  private static CommandException attachedAlready(String name, String advice) {
+    return new CommandException(
+        ExitCode.FAILED, "%s: this host has it attached already; %s".formatted(name, advice));
+  }
+
+  private UsableNodeFinder.Found<NbdDevice> connect(ExclusiveClientAttachLock.Client self)
+      throws IOException {
+    String told = "";
+    while (true) {
+      try {
+        return UsableNodeFinder.attach(request.nodes(), request.tls(), self, env);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while connecting to a node");
+      } catch (IOException e) {
+        String trouble = CommandFailure.of(e).text();
+        if (!request.patient()) {
+          throw DeviceException.kindOf(e) == IoFailure.GONE
+              ? new CommandException(
+                  ExitCode.FAILED,
+                  e.getMessage() + "; if the node or the array is still starting, add --wait",
+                  e)
+              : e;
+        }
+        if (!trouble.equals(told)) {
+          LOG.log(Level.WARNING, "{0}: " + WAITS + ": {1}", request.array(), trouble);
+          told = trouble;
+        }
+        pause();
+      }
+    }
+  }
+
+  /**
+   * Exempts this process from the OOM killer. The kernel depends on this process when it must write
+   * back pages to free memory.
+   */
+  private static void disableOomKiller() {
+    try {
+      Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "this process may be killed when memory is short: {0}", e.toString());
+    }
+  }
+
+  /**
+   * Returns a new client ID. All attachments since this host booted share the first half of the ID,
+   * because their processes succeed one another.
+   */
+  private UUID identity() throws IOException {
+    UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
+    return new UUID(start.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
+  }
+
+  private static String hostName() throws IOException {
+    return readKernelSetting("hostname");
+  }
+
+  private static String readKernelSetting(String what) throws IOException {
+    return Files.readString(Path.of("/proc/sys/kernel", what)).strip();
+  }
+
+  private void pause() throws InterruptedIOException {
+    try {
+      env.sleep(RETRY_DELAY);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while waiting");
+    }
+  }
+
+  private void setUp(Consumer<BlockDeviceAttachment> begun) throws IOException {
+    lifecycleLock.lock();
+    try {
+      begun.accept(this);
+      createDevice();
+      mount();
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  private void createDevice() throws IOException {
+    String name = request.array();
+    Path directory = AttachedArray.directory(name);
+    Path disk =
+        request
+            .via()
+            .make(
+                directory,
+                geometry,
+                kernel -> supervisor.start(kernel, firstConnection::close),
+                env);
+    device = Optional.of(disk);
+    listed = true;
+    save();
+    Files.deleteIfExists(AttachedArray.link(name));
+    Files.createSymbolicLink(AttachedArray.link(name), disk);
+    writebackSocket =
+        WritebackRequestSocket.listen(
+            directory.resolve(WritebackRequestSocket.NAME),
+            this::writeBack,
+            this::watchProgress,
+            env);
+    watch =
+        Optional.of(
+            env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
+  }
+
+  /** Detects that another program has disconnected the device, or has put swap space on it. */
+  private void checkDevice(Path disk) {
+    if (!lifecycleLock.tryLock()) {
+      return;
+    }
+    try {
+      if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
+        deviceEnded();
+      }
+      List<Path> swap = ActiveSwapDetector.on(disk);
+      for (Path area : swap) {
+        if (!reportedSwap.contains(area)) {
+          LOG.log(
+              Level.WARNING,
+              "{0}: swap space on an array can deadlock this host, because serving the array needs"
+                  + " memory; run swapoff {1}",
+              request.array(),
+              ShellQuoter.of(area.toString()));
+        }
+      }
+      reportedSwap = swap;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot check for swap space", e);
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  /**
+   * Announces that {@link #close} is about to be called, so that servers that are stopping wait for
+   * the detach.
+   */
+  public void announceDetach() {
+    detachAnnounced = true;
+  }
+
+  /** Returns a check that reports whether a writeback that starts now is still making progress. */
+  public BooleanSupplier watchProgress() {
+    var progress = new WritebackProgress(env.millis());
+    return () -> {
+      long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
+      return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;
+    };
+  }
+
+  /**
+   * Writes back cached data for a server that is about to stop. If the array is about to be
+   * detached, this method also waits for the detach, because unmounting writes to the array.
+   */
+  private void writeBack() {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    try {
+      do {
+        // A signal that was sent to both the server and this process may reach this process later.
+        pause();
+        sync();
+      } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && isHostStopping())));
+    } catch (InterruptedIOException e) {
+      LOG.log(Level.DEBUG, "the writeback was interrupted", e);
+    }
+  }
+
+  private static boolean isHostStopping() {
+    try {
+      return ExternalProgramRunner.runUnchecked("systemctl", "is-system-running")
+          .said()
+          .equals("stopping");
+    } catch (IOException e) {
+      return false; // This host does not use systemd.
+    }
+  }
+
+  private void sync() {
+    lifecycleLock.lock();
+    try {
+      record().withoutLostDevice().sync();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot write back cached data: {1}",
+          request.array(),
+          e.getMessage());
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  /**
+   * Grows the device after the array has grown. The device never shrinks, because a file system
+   * would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond
+   * the new end instead.
+   */
+  private void grow(long now) {
+    if (!lifecycleLock.tryLock()) {
+      return; // The device is being removed.
+    }
+    try {
+      if (device.isPresent() && !ending && now > BlockDeviceBackend.bytes(device.get())) {
+        request.via().grow(AttachedArray.directory(request.array()), device.get(), now);
+        LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), now);
+      }
+    } catch (IOException e) {
+      if (now != refusedSize) {
+        refusedSize = now;
+        LOG.log(
+            Level.WARNING,
+            "{0}: the device keeps its size until it is attached again: {1}",
+            request.array(),
+            e.getMessage());
+      }
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  /**
+   * Handles the disconnection of the device by another program. The device returns errors from now
+   * on, as if this process had been killed, so this process exits. Attaching the array again
+   * creates a new device.
+   */
+  private void deviceEnded() {
+    if (device.isPresent() && !ending) {
+      LOG.log(
+          Level.ERROR,
+          "{0}: another program has disconnected the device; detach it, and attach it again",
+          request.array());
+      try {
+        // The kernel may give the device to another array.
+        Files.deleteIfExists(AttachedArray.link(request.array()));
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "{0}: cannot remove the link to the device: {1}", request.array(), e);
+      }
+      Runtime.getRuntime().halt(ExitCode.FAILED.code());
+    }
+  }
+
+  private void mount() throws IOException {
+    if (request.at().isEmpty()) {
+      return;
+    }
+    String disk = device.orElseThrow().toString();
+    checkFileSystem(disk);
+    String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
+    ExternalProgramRunner.run("mount", "-o", options, disk, request.at().get().toString());
+  }
+
+  /**
+   * Verifies that the device contains a file system. The error message suggests creating a file
+   * system only if blkid recognizes nothing on the device.
+   */
+  private void checkFileSystem(String disk) throws IOException {
+    ExternalProgramRunner.ExitResult found =
+        ExternalProgramRunner.runUnchecked("blkid", "-p", "-o", "export", disk);
+    String why;
+    if (found.status() == NOTHING_FOUND) {
+      why =
+          "there is no file system on it that Linux recognizes; attach it without --at,"
+              + " and check for partitions or a damaged file system. If the array is new, format"
+              + " it with mkfs.ext4, which destroys any existing data";
+    } else if (found.status() != 0) {
+      why =
+          "blkid cannot tell what is on it (%s); attach it without --at, and inspect the device"
+              .formatted(found.said().isEmpty() ? "status " + found.status() : found.said());
+    } else if (found.said().lines().noneMatch(line -> line.startsWith("TYPE="))) {
+      why =
+          "it has partitions, and no file system of its own; attach it without --at, run partx -a on its device, and mount one of them";
+    } else {
+      return;
+    }
+    throw new CommandException(ExitCode.FAILED, request.array() + ": " + why);
+  }
+
+  private void stateChanged(AttachmentStateTracker.Snapshot now) {
+    if (now.state() != state.state()) {
+      stateSince = env.wallClock().instant();
+    }
+    state = now;
+    saveState();
+  }
+
+  private void saveState() {
+    try {
+      save();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot save the state, so attach --list is out of date: {1}",
+          request.array(),
+          e);
+    }
+  }
+
+  private synchronized void save() throws IOException {
+    if (listed) {
+      record().save();
+    }
+  }
+
+  /**
+   * Deletes the attachment's files. Their absence signals that no data was lost. Later state
+   * changes are not written to the state file.
+   */
+  private synchronized void deleteFiles() throws IOException {
+    listed = false;
+    record().deleteFiles();
+  }
+
+  private AttachedArray record() {
+    return new AttachedArray(
+        request.array(),
+        AttachedArray.identity(ProcessHandle.current().pid()),
+        request.via(),
+        device,
+        state.node(),
+        state.trouble(),
+        state.state(),
+        stateSince);
+  }
+
+  /**
+   * Returns the line that announces the device to the user or program that started this process.
+   */
+  public String readyLine() {
+    return "ready name=%s device=%s%s"
+        .formatted(
+            request.array(),
+            device.orElseThrow(),
+            request.at().map(directory -> " at=" + directory).orElse(""));
+  }
+
+  /**
+   * Unmounts and detaches the array, after which all written data is durable. Waits for as long as
+   * the device is in use.
+   */
+  @Override
+  public void close() throws IOException {
+    lifecycleLock.lock();
+    try {
+      if (!closed) {
+        closed = true;
+        tearDown();
+      }
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  /** Returns whether the attachment has been closed, for example after a failed start. */
+  public boolean isClosed() {
+    lifecycleLock.lock(); // Another thread may be closing the attachment.
+    try {
+      return closed;
+    } finally {
+      lifecycleLock.unlock();
+    }
+  }
+
+  private void tearDown() throws IOException {
+    try {
+      if (device.isPresent()) {
+        AttachedArray attached = record().withoutLostDevice();
+        waitForUsers(() -> attached.unmount(env));
+        ending = true;
+        waitForUsers(() -> attached.disconnect(false, env));
+        device = Optional.empty();
+        saveState(); // Another array may get the device before this process exits.
+        if (!supervisor.detach()) {
+          throw new IOException(
+              request.array()
+                  + ": the final flush failed, so the last writes may be lost; check the file system");
+        }
+        deleteFiles();
+      } else {
+        boolean _ = supervisor.detach();
+      }
+    } finally {
+      watch.ifPresent(looks -> looks.cancel(false));
+      supervisor.close();
+      firstConnection.detach();
+      requestLog.close();
+      writebackSocket.close();
+      lock.close();
+    }
+  }
+
+  /** An operation that fails for as long as the device is in use. */
+  @FunctionalInterface
+  private interface Step {
+    void take() throws IOException;
+  }
+
+  private void waitForUsers(Step step) throws IOException {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    String told = "";
+    while (true) {
+      try {
+        step.take();
+        blockedByUsers = false;
+        return;
+      } catch (CommandException e) {
+        String reason = requireNonNull(e.getMessage());
+        if (!reason.equals(told)) {
+          LOG.log(Level.WARNING, "waiting to detach: {0}", reason);
+          told = reason;
+        }
+        sync(); // Sync now, because this process may be killed before the device is free.
+        blockedByUsers = env.millis() > deadline;
+        pause();
+      }
+    }
+  }
+}

@@ -1,0 +1,53 @@
+package io.mirrorctl.attach.worker;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+
+/**
+ * Waits in a single {@code poll} call for the kernel's descriptor, the node's socket and wakeups
+ * from other threads.
+ */
+final class DescriptorPoller {
+  // The offsets of the pollfd structures.
+  static final int KERNEL = 0;
+  static final int NODE = 8;
+  private static final int WAKEUP = 16;
+
+  private static final int EVENTS = 4;
+  private static final int RETURNED_EVENTS = 6;
+  private static final int POLLIN = 1;
+  private static final int POLLOUT = 4;
+
+  private final ByteBuffer entries = SystemCall.struct(24);
+  private final long address = SystemCall.address(entries);
+  private final ByteBuffer one = SystemCall.struct(8).putLong(0, 1);
+  private final ByteBuffer count = SystemCall.struct(8);
+  private final int wakeup;
+
+  DescriptorPoller() throws IOException {
+    wakeup = SystemCall.check("creating an eventfd", SystemCall.EVENTFD.call(0, 0, 0));
+    watch(WAKEUP, wakeup, true, false);
+  }
+
+  void watch(int entry, int descriptor, boolean read, boolean write) {
+    entries.putInt(entry, read || write ? descriptor : -1);
+    entries.putShort(entry + EVENTS, (short) ((read ? POLLIN : 0) | (write ? POLLOUT : 0)));
+  }
+
+  void await(int millis) throws IOException {
+    SystemCall.check("poll", SystemCall.POLL.call(address, 3, millis));
+    if (isReadable(WAKEUP)) {
+      int _ = SystemCall.READ.call(wakeup, SystemCall.address(count), Long.BYTES);
+    }
+  }
+
+  /** Returns whether a read would return data or an error. */
+  boolean isReadable(int entry) {
+    return (entries.getShort(entry + RETURNED_EVENTS) & ~POLLOUT) != 0;
+  }
+
+  /** Interrupts the current or the next call of {@link #await}. Any thread may call this method. */
+  void wakeUp() {
+    int _ = SystemCall.WRITE.call(wakeup, SystemCall.address(one), Long.BYTES);
+  }
+}

@@ -1,0 +1,32 @@
+package io.mirrorctl.attach.worker;
+
+/**
+ * A channel over which the kernel sends a device's requests and receives the replies. No method
+ * blocks. All progress is stored in the request's slot in the {@link RequestLog}, so that a new
+ * worker can repeat an interrupted call.
+ */
+interface KernelBlockRequestChannel {
+  /** The result of an attempt to receive a request. */
+  enum Received {
+    /** The request's kind, range and data are complete. */
+    REQUEST,
+    /** The kernel has nothing more to send at the moment. */
+    NOTHING,
+    /** The log has no room for the request. */
+    NO_ROOM,
+    /** The device has been removed. */
+    CLOSED
+  }
+
+  /** Starts or continues to receive a request. */
+  Received receive(KernelRequest request);
+
+  /** Starts or continues to send a reply. Returns false if the channel is full. */
+  boolean reply(KernelRequest request);
+
+  /**
+   * Returns whether the request's reply has been partly sent. A partly sent reply must be completed
+   * before any other reply is sent.
+   */
+  boolean isReplyStarted(KernelRequest request);
+}

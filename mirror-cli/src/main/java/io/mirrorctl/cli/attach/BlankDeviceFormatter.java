@@ -1,0 +1,62 @@
+package io.mirrorctl.cli.attach;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.attach.ExternalProgramRunner;
+import io.mirrorctl.cli.host.HostFilesAndPrograms;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that
+ * the device is blank. The absence of a known signature is not sufficient, because a damaged file
+ * system may also lack a signature.
+ */
+record BlankDeviceFormatter(String type) {
+  BlankDeviceFormatter {
+    checkArgument(
+        type.matches("[a-z0-9]+"), "--mkfs requires a file system type, such as ext4 or xfs");
+    checkArgument(
+        ExternalProgramRunner.exists("mkfs." + type),
+        "--mkfs %s requires the program mkfs.%s, which is not installed",
+        type,
+        type);
+  }
+
+  /**
+   * Formats a blank device. A device that already has a file system of this type is left unchanged.
+   */
+  void apply(String array, Path device, Consumer<String> notes) throws IOException {
+    Optional<String> contents;
+    try (BlockDevice disk = FileDevice.open(device, new DeviceAccess.ReadOnly())) {
+      contents = ExistingDataDetector.find(disk);
+    } catch (IOException e) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%1$s was not formatted, because it cannot be read and may hold data: %2$s; see mirrorctl detail %1$s"
+              .formatted(array, e.getMessage()),
+          e);
+    }
+    if (contents.isEmpty()) {
+      HostFilesAndPrograms.local().run("mkfs." + type, device.toString());
+      notes.accept("formatted as " + type);
+    } else if (ExternalProgramRunner.runUnchecked(
+            "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString())
+        .equals(new ExternalProgramRunner.ExitResult(0, type))) {
+      notes.accept("keeping the existing %s file system".formatted(type));
+    } else {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was not formatted, because it holds %s; to destroy that data, attach the array without --mkfs and --at, and run mkfs.%s on its device"
+              .formatted(array, contents.get(), type));
+    }
+  }
+}

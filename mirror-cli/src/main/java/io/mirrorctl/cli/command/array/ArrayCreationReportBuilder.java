@@ -1,0 +1,109 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.node.answer.ByteSize;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+
+/** Builds the report that describes an array that was created, or that a dry run would create. */
+final class ArrayCreationReportBuilder {
+  private static final String CHECKSUMS_NEED_ROOM =
+      "off; they need room after the data, so they are best chosen now, with create --checksums";
+
+  private ArrayCreationReportBuilder() {}
+
+  static CommandOutputReport of(
+      String name, ArrayCreation.Request request, ArrayCreation plan, boolean created) {
+    MemberLayout layout = plan.layout();
+    long bytes = layout.size() * SectorRange.SECTOR_BYTES;
+    long dataOffset = layout.dataOffset() * SectorRange.SECTOR_BYTES;
+    return CommandOutputReport.builder()
+        .line((created ? "created array " : "would create array ") + name)
+        .data("created", created)
+        .data("name", name)
+        .field("setName", "Name", request.setName())
+        .field("uuid", "UUID", created ? MdUuid.format(plan.setUuid()) : null, uuid(plan, created))
+        .field("level", "Level", "raid1")
+        .field("sizeBytes", "Size", bytes, ByteSize.text(bytes))
+        .field("dataOffsetBytes", "Data offset", dataOffset, ByteSize.text(dataOffset))
+        .field(
+            "clean",
+            "State",
+            request.assumeClean(),
+            request.assumeClean()
+                ? "clean: the members are assumed to be identical"
+                : "to be resynced when it is first assembled")
+        .group("bitmap", bitmap(layout))
+        .text("Bitmap", bitmapText(request, layout))
+        .addAll(checksums(request))
+        .table("members", members(request))
+        .build();
+  }
+
+  private static CommandOutputReport checksums(ArrayCreation.Request request) {
+    if (request.checksums().isEmpty()) {
+      return CommandOutputReport.builder()
+          .data("checksums", null)
+          .text("Checksums", request.bitmap() == BitmapKind.NONE ? "off" : CHECKSUMS_NEED_ROOM)
+          .build();
+    }
+    String reads = request.checksums().get().name().toLowerCase(Locale.ROOT);
+    return CommandOutputReport.builder()
+        .group("checksums", CommandOutputReport.builder().data("verifyReads", reads).build())
+        .text("Checksums", "on, " + ArrayReport.verified(reads))
+        .build();
+  }
+
+  private static String uuid(ArrayCreation plan, boolean created) {
+    return created ? MdUuid.format(plan.setUuid()) : "chosen when it is created";
+  }
+
+  private static CommandOutputReport bitmap(MemberLayout layout) {
+    return CommandOutputReport.builder()
+        .data("kind", layout.bitmapKind().name().toLowerCase(Locale.ROOT))
+        .data("chunkBytes", layout.bitmapChunkBytes())
+        .data("slots", layout.slots())
+        .build();
+  }
+
+  private static String bitmapText(ArrayCreation.Request request, MemberLayout layout) {
+    String chunk = ", chunks of " + ByteSize.text(layout.bitmapChunkBytes());
+    return switch (layout.bitmapKind()) {
+      case BitmapKind.NONE -> "none";
+      case BitmapKind.INTERNAL -> "internal" + chunk;
+      case BitmapKind.CLUSTERED ->
+          "clustered, %d slots, cluster %s%s"
+              .formatted(layout.slots(), request.clusterName(), chunk);
+    };
+  }
+
+  private static List<CommandOutputReport> members(ArrayCreation.Request request) {
+    List<CommandOutputReport> rows = new ArrayList<>();
+    for (BlockDevice member : request.members()) {
+      boolean slow = request.writeMostly().contains(member);
+      int number = request.numbers().get(rows.size());
+      rows.add(row(number, member, slow ? "member, write-mostly" : "member", slow));
+    }
+    for (BlockDevice spare : request.spares()) {
+      rows.add(row(request.numbers().get(rows.size()), spare, "spare", false));
+    }
+    return rows;
+  }
+
+  private static CommandOutputReport row(
+      int index, BlockDevice device, String role, boolean writeMostly) {
+    return CommandOutputReport.builder()
+        .field("index", "Number", index)
+        .field("role", "Role", role.startsWith("member") ? "member" : role, role)
+        .data("writeMostly", writeMostly)
+        .field("path", "Disk", device.name())
+        .build();
+  }
+}

@@ -1,0 +1,152 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.ConsistencyCheckResult;
+import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.DamageReport.Entry;
+import io.mirrorctl.node.daemon.DamageReport.Kind;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+
+/** Formats an array's recorded findings, with advice. */
+final class DataDamageReportFormatter {
+  private DataDamageReportFormatter() {}
+
+  /** Returns the output of {@code check --list}. */
+  static CommandOutputReport list(Console console, String array, DamageReport recorded) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    if (!console.isHumanReadable()) {
+      return report
+          .data("array", array)
+          .addAll(totals(recorded))
+          .data("checkPositionBytes", recorded.checkPositionBytes())
+          .items(
+              "members",
+              recorded.wrongBlocks().entrySet().stream()
+                  .map(disk ->
+                      CommandOutputReport.builder()
+                          .data("path", disk.getKey())
+                          .data("wrongBlocks", disk.getValue())
+                          .build())
+                  .toList())
+          .items(
+              "mismatches",
+              recorded.entries().stream().map(DataDamageReportFormatter::data).toList())
+          .build();
+    }
+    if (recorded.entries().isEmpty()) {
+      report.line("no damage is recorded for " + array);
+    }
+    lines(array, recorded, recorded.entries()).forEach(report::line);
+    recorded
+        .wrongBlocks()
+        .forEach((disk, blocks) -> {
+          if (blocks > 0) {
+            report.line("corrupt blocks returned by %s so far: %d".formatted(disk, blocks));
+          }
+        });
+    if (recorded.checkPositionBytes() > 0) {
+      report.line(
+          "the last check was interrupted; the next one continues at "
+              + ByteSize.text(recorded.checkPositionBytes()));
+    }
+    return report.build();
+  }
+
+  /** Returns the recorded damage entries that the given check result does not already include. */
+  static List<Entry> notFoundBy(ConsistencyCheckResult result) {
+    BadBlockLog found =
+        BadBlockLog.of(
+                result.found().mismatches().stream()
+                    .map(range -> new SectorRange(range.firstSector(), range.lastSector() + 1))
+                    .toList())
+            .inUnitsOf(ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES);
+    return result.recorded().entries().stream()
+        .filter(entry -> {
+          var sectors = new SectorRange(entry.firstSector(), entry.lastSector() + 1);
+          return entry.kind() == Kind.UNCERTAIN
+              || found.ranges().stream().noneMatch(range -> range.contains(sectors));
+        })
+        .toList();
+  }
+
+  static CommandOutputReport totals(DamageReport recorded) {
+    return CommandOutputReport.builder()
+        .data("damagedBytes", recorded.bytes(Kind.DAMAGED))
+        .data("differingBytes", recorded.bytes(Kind.DIFFERING))
+        .data("uncertainBytes", recorded.bytes(Kind.UNCERTAIN))
+        .data("savedCopies", recorded.savedCopies().orElse(null))
+        .build();
+  }
+
+  static CommandOutputReport data(Entry entry) {
+    return CommandOutputReport.builder()
+        .data("firstSector", entry.firstSector())
+        .data("lastSector", entry.lastSector())
+        .data("groups", List.of())
+        .data("wrong", List.of())
+        .data("recorded", entry.kind().name().toLowerCase(Locale.ROOT))
+        .build();
+  }
+
+  /** Describes the given damage entries, followed by advice for each kind of damage. */
+  static List<String> lines(String array, DamageReport recorded, List<Entry> entries) {
+    if (entries.isEmpty()) {
+      return List.of();
+    }
+    List<String> lines = new ArrayList<>(List.of("recorded findings of %s:".formatted(array)));
+    for (Entry entry : entries) {
+      lines.add(
+          "  sectors %d..%d %s"
+              .formatted(entry.firstSector(), entry.lastSector(), describe(entry.kind())));
+    }
+    entries.stream()
+        .map(Entry::kind)
+        .distinct()
+        .sorted()
+        .forEach(kind -> lines.add(advice(array, kind)));
+    if (recorded.bytes(Kind.UNCERTAIN) > 0) {
+      recorded
+          .savedCopies()
+          .ifPresent(
+              directory -> lines.add("the copies that were not chosen are saved in " + directory));
+    }
+    return lines;
+  }
+
+  private static String describe(Kind kind) {
+    return switch (kind) {
+      case DAMAGED -> "are damaged: no disk matched the checksum";
+      case DIFFERING -> "differ between the disks";
+      case UNCERTAIN -> "are uncertain: recovery chose between different copies without proof";
+    };
+  }
+
+  private static String advice(String array, Kind kind) {
+    return switch (kind) {
+      case DAMAGED ->
+          "restore the damaged files from a backup; or accept the damage, which keeps one copy and discards the others: mirrorctl repair %s"
+              .formatted(array);
+      case DIFFERING ->
+          "to repair the differences that checksums can decide: mirrorctl check %s --mend"
+              .formatted(array);
+      case UNCERTAIN ->
+          "uncertain sectors are normal where a crash interrupted a write; verify the affected files, and then clear the list: mirrorctl check %s --acknowledge"
+              .formatted(array);
+    };
+  }
+
+  /**
+   * Returns whether the report justifies exit status 1. Uncertain sectors alone do not count as a
+   * fault.
+   */
+  static boolean hasFaults(DamageReport recorded) {
+    return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);
+  }
+}

@@ -1,0 +1,194 @@
+package io.mirrorctl.cli.setup;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
+import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * A generator for the configuration files of a host and the list of systemd units that use those
+ * files.
+ */
+final class HostConfigFileGenerator {
+  static final String NODE_UNIT = "mirrorctl@node.service";
+
+  private static final String CA = "/etc/mirrorctl/cluster-ca.pem";
+  private static final String IDENTITY = "/etc/mirrorctl/host.pem";
+  private static final String ZOOKEEPER_USER = "/etc/mirrorctl/zookeeper-user";
+  private static final String HEADER =
+      "# Written by \"mirrorctl setup\", which never overwrites your changes.\n";
+
+  private final HostSetupSettings settings;
+  private final Map<String, String> files = new LinkedHashMap<>();
+  private final Map<String, String> unitsByFile = new HashMap<>();
+  private final List<String> units = new ArrayList<>();
+  private final List<String> commands = new ArrayList<>();
+
+  HostConfigFileGenerator(HostSetupSettings settings) throws IOException {
+    this.settings = settings;
+    if (settings.cluster().isPresent()) {
+      ClusterDefinition cluster = settings.cluster().get();
+      files.put(cluster.file(), VersionedJsonCodec.encode(cluster));
+      files.put(CA, cluster.authority().certificate());
+      files.put(IDENTITY, settings.identity());
+      if (settings.self().votes()) {
+        addZooKeeper(cluster);
+      }
+      settings.disks().forEach(disk -> addDiskServer(cluster, disk));
+    }
+    if (!settings.witness()) {
+      addNode();
+      units.add("mirrorctl-check.timer");
+    }
+  }
+
+  /** Returns the text of each file, by path. */
+  Map<String, String> files() {
+    return files;
+  }
+
+  /** Returns the units in the order in which they start. */
+  List<String> units() {
+    return units;
+  }
+
+  /** Returns the shell commands that replace the units on a host without systemd. */
+  List<String> commands() {
+    return commands;
+  }
+
+  /** Returns the unit that must be restarted when a file changes. */
+  Optional<String> unitOf(String file) {
+    return Optional.ofNullable(unitsByFile.get(file));
+  }
+
+  private void addService(String unit, String file, CharSequence text) {
+    units.add(unit);
+    unitsByFile.put(file, unit);
+    files.put(file, HEADER + text);
+  }
+
+  private void addZooKeeper(ClusterDefinition cluster) {
+    // The directory name is derived from the CA's key, so that a later cluster of the same name
+    // does not inherit this cluster's data.
+    String data =
+        "/var/lib/mirrorctl/zookeeper-" + cluster.authority().derive("directory").substring(0, 8);
+    files.put(data + "/myid", settings.self().serverId() + "\n");
+    var text =
+        new StringBuilder(
+            """
+            dataDir=%1$s
+            autopurge.purgeInterval=1
+            # An unresponsive leader is replaced after 3 seconds, before the leases of the nodes expire.
+            tickTime=500
+            syncLimit=6
+            initLimit=40
+            maxSessionTimeout=120000
+            # Every port requires a certificate from the cluster's CA.
+            secureClientPortAddress=%2$s
+            secureClientPort=%3$s
+            serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
+            ssl.clientAuth=need
+            ssl.keyStore.location=%4$s
+            ssl.trustStore.location=%5$s
+            sslQuorum=true
+            ssl.quorum.clientAuth=need
+            ssl.quorum.keyStore.location=%4$s
+            ssl.quorum.trustStore.location=%5$s
+            # The CA certifies only this cluster's hosts, so elections need not depend on reverse DNS.
+            ssl.quorum.hostnameVerification=false
+            """
+                .formatted(
+                    data, settings.self().address(), ClusterHost.ZOOKEEPER_PORT, IDENTITY, CA));
+    for (ClusterHost voter : cluster.voters()) {
+      text.append(
+          "server.%s=%s:%s\n"
+              .formatted(
+                  voter.serverId(),
+                  voter.endpoint(ClusterHost.QUORUM_PORT),
+                  ClusterHost.ELECTION_PORT));
+    }
+    commands.add("mirrorctl zookeeper /etc/mirrorctl/zoo.cfg");
+    addService("mirrorctl-zookeeper.service", "/etc/mirrorctl/zoo.cfg", text);
+  }
+
+  private void addDiskServer(ClusterDefinition cluster, HostSetupSettings.Export disk) {
+    List<String> options = new ArrayList<>();
+    Collections.addAll(
+        options, "--name=" + disk.name(), "--nbd=" + settings.self().endpoint(disk.port()));
+    // This option lets the create and zero-superblock commands reuse a disk that no node has open.
+    options.add("--allow-anonymous");
+    cluster.hosts().forEach(host -> options.add("--allow=" + host.address()));
+    if (cluster.tls()) {
+      Collections.addAll(
+          options,
+          "--tls-cert=" + IDENTITY,
+          "--tls-key=" + IDENTITY,
+          "--tls-ca=" + CA,
+          "--tls-client-certs");
+    }
+    commands.add(
+        Stream.concat(Stream.of("mirrorctl", "serve-disk", disk.path()), options.stream())
+            .map(ShellQuoter::of)
+            .collect(joining(" ")));
+    addService(
+        "mirrorctl-disk@%s.service".formatted(disk.name()),
+        "/etc/mirrorctl/disk-%s.env".formatted(disk.name()),
+        SystemdUnitEscaper.variable("DISK", disk.path())
+            + SystemdUnitEscaper.arguments("OPTIONS", options));
+  }
+
+  private void addNode() {
+    Map<String, Object> keys = new LinkedHashMap<>();
+    keys.put("name", settings.name());
+    settings.cluster().ifPresent(cluster -> addClusterKeys(cluster, keys));
+    var text = new StringBuilder();
+    keys.forEach((key, value) ->
+        text.append(
+            "%s: %s\n".formatted(key, ControlSocketJsonSettings.MAPPER.writeValueAsString(value))));
+    commands.add("mirrorctl node --config /etc/mirrorctl/node.yaml");
+    addService(NODE_UNIT, "/etc/mirrorctl/node.yaml", text);
+  }
+
+  private void addClusterKeys(ClusterDefinition cluster, Map<String, Object> keys) {
+    keys.put("cluster", cluster.name());
+    if (cluster.zookeeper().isPresent()) {
+      files.put(
+          ZOOKEEPER_USER, cluster.name() + ":" + cluster.authority().derive("password") + "\n");
+      keys.put("zookeeper", cluster.zookeeper().get());
+      keys.put("zookeeper-user", ZOOKEEPER_USER);
+    } else {
+      keys.put(
+          "zookeeper",
+          cluster.voters().stream()
+              .map(host -> host.endpoint(ClusterHost.ZOOKEEPER_PORT))
+              .collect(joining(",")));
+      keys.put("zookeeper-tls-ca", CA);
+      keys.put("zookeeper-tls-key", IDENTITY);
+    }
+    keys.put("nbd", settings.self().endpoint(ClusterHost.NODE_PORT));
+    keys.put("allow", cluster.hosts().stream().map(ClusterHost::address).toList());
+    if (cluster.tls()) {
+      keys.put("tls-client-certs", true);
+      for (String prefix : List.of("tls-", "disk-tls-")) {
+        keys.put(prefix + "ca", CA);
+        keys.put(prefix + "cert", IDENTITY);
+        keys.put(prefix + "key", IDENTITY);
+      }
+    }
+    if (!settings.disks().isEmpty()) {
+      keys.put("disks", settings.disks().stream().map(settings::url).toList());
+    }
+  }
+}

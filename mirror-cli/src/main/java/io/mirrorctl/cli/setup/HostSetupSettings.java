@@ -1,0 +1,62 @@
+package io.mirrorctl.cli.setup;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.net.Endpoint;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+
+/**
+ * The settings from which the configuration files of a host are generated.
+ *
+ * @param name the name of the node
+ * @param identity the host's private key and certificate, or an empty string outside a cluster
+ * @param witness whether the host runs only ZooKeeper
+ */
+record HostSetupSettings(
+    String name,
+    Optional<ClusterDefinition> cluster,
+    String identity,
+    boolean witness,
+    List<Export> disks) {
+  /** A disk that this host exports to the cluster. */
+  record Export(String name, String path, int port) {}
+
+  HostSetupSettings {
+    requireNonNull(name);
+    requireNonNull(identity);
+    disks = List.copyOf(disks);
+  }
+
+  /** Returns this host's entry in its cluster. */
+  ClusterHost self() {
+    return cluster.orElseThrow().host(name).orElseThrow();
+  }
+
+  String url(Export disk) {
+    return new NbdUri(
+            cluster.orElseThrow().tls(),
+            new Endpoint.Tcp(self().address(), disk.port()),
+            disk.name(),
+            Optional.empty())
+        .toString();
+  }
+
+  /** Returns the TCP ports on which the host's services listen. */
+  Set<Integer> ports() {
+    Set<Integer> ports = new TreeSet<>();
+    if (cluster.isPresent() && self().votes()) {
+      Collections.addAll(
+          ports, ClusterHost.ZOOKEEPER_PORT, ClusterHost.QUORUM_PORT, ClusterHost.ELECTION_PORT);
+    }
+    if (cluster.isPresent() && !witness) {
+      ports.add(ClusterHost.NODE_PORT);
+    }
+    disks.forEach(disk -> ports.add(disk.port()));
+    return ports;
+  }
+}

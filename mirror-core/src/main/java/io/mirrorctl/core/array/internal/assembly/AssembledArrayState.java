@@ -1,0 +1,576 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdLocklessBitmapDetector;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockExtension;
+import io.mirrorctl.core.format.SuperblockFeature;
+import java.io.Closeable;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Locale;
+import java.util.function.IntPredicate;
+
+/**
+ * The state that is read from the disks when an array is assembled: which disks are members, and
+ * the state of the bitmap. Bitmap bits are read from all in-sync members and from no others. An
+ * unnecessary bit only causes an extra copy, whereas a missing bit can lose data.
+ */
+public final class AssembledArrayState {
+  private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
+
+  private final CandidateDisks lineup;
+  private final AssemblyPlan plan;
+  private final RollbackDetection traces;
+  private final boolean isAnyOlder;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final MemberSet members;
+  private final BitmapHeader header;
+
+  /** The slots for whose bits this node is responsible. */
+  private final IntPredicate ours;
+
+  private final boolean bitmapLost;
+
+  /** Whether an internal bitmap replaces a lockless one. */
+  private final boolean wasLockless;
+
+  private AssembledArrayState(
+      CandidateDisks lineup,
+      AssemblyPlan plan,
+      RollbackDetection traces,
+      boolean isAnyOlder,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      MemberSet members,
+      BitmapHeader header,
+      IntPredicate ours,
+      boolean bitmapLost,
+      boolean wasLockless) {
+    this.lineup = lineup;
+    this.plan = plan;
+    this.traces = traces;
+    this.isAnyOlder = isAnyOlder;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.members = members;
+    this.header = header;
+    this.ours = ours;
+    this.bitmapLost = bitmapLost;
+    this.wasLockless = wasLockless;
+  }
+
+  /**
+   * Reads the disks for the node that the cluster port represents. If no other node is using the
+   * array, this node is responsible for all bitmap slots; otherwise it is responsible only for its
+   * own slot. A standalone node refuses a clustered array unless the options allow it.
+   *
+   * @param name the name of the array, which is used to exclude the disks of other arrays when the
+   *     array may start with missing members
+   */
+  public static AssembledArrayState read(
+      String name,
+      List<? extends BlockDevice> devices,
+      ArrayOptions options,
+      ClusterPort port,
+      DiskWatchdog watch)
+      throws IOException {
+    // This node must not exclude a member to which other nodes write.
+    boolean alone = port.otherSlots().isEmpty();
+    CandidateDisks lineup =
+        CandidateDisks.read(name, devices, options.run() && alone, options.force());
+    AssemblyPlan told = AssemblyPlan.of(lineup.candidates(), options, alone);
+    RollbackDetection traces = RollbackDetection.read(lineup.candidates());
+    AssemblyPlan own = alone && options.force() ? CandidateDisks.rebuildReusedDisks(told) : told;
+    AssemblyPlan plan = alone ? traces.excludeRolledBack(own) : own;
+    Superblock freshest = plan.freshest();
+    if (freshest.raidDisks() > MemberSet.MAX_MEMBERS) {
+      throw ArrayException.failed(
+          "the array has %d members, but at most %d are supported"
+              .formatted(freshest.raidDisks(), MemberSet.MAX_MEMBERS));
+    }
+    BitmapKind kind = kind(plan);
+    if (port.isShared() && kind != BitmapKind.CLUSTERED) {
+      throw ArrayException.failed(
+          "the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
+              .formatted(kind.name().toLowerCase(Locale.ROOT)));
+    }
+    if (kind == BitmapKind.CLUSTERED
+        && !port.isShared()
+        && !options.force()
+        && !options.readOnly()) {
+      throw ArrayException.refused(
+              "the array is clustered and other nodes may be using it; assemble it on a node"
+                  + " of its cluster, or use --readonly. Otherwise, stop it on all other nodes"
+                  + " first: --force takes it for this node alone, which destroys data if another"
+                  + " node writes to it")
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+    checkSupported(plan, kind, options.readOnly());
+    SectorSize sectorSize =
+        SectorSizeDetection.recorded(plan)
+            .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.last(0)));
+    // A joining node skips this check, because the other nodes already serve the larger sector
+    // size.
+    if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
+      throw sectorsTooLarge(plan, sectorSize);
+    }
+    BitmapHeader header = kind == BitmapKind.NONE ? null : headerOnDisk(plan);
+    IntPredicate ours = slot -> alone || slot == port.slot();
+    boolean lost =
+        kind != BitmapKind.NONE && (header == null || !areUsable(ours, plan, kind, header));
+    return new AssembledArrayState(
+        lineup,
+        plan,
+        traces,
+        !plan.equals(told),
+        kind,
+        sectorSize,
+        members(plan, watch),
+        header != null ? header : newHeader(plan, kind),
+        ours,
+        lost,
+        !options.readOnly() && plan.placed().stream().anyMatch(AssembledArrayState::isLockless));
+  }
+
+  private static ArrayException sectorsTooLarge(AssemblyPlan plan, SectorSize size) {
+    List<String> disks =
+        plan.placed().stream()
+            .map(AssemblyPlan.Placed::candidate)
+            .filter(candidate -> candidate.device().blockSizes().minimum() > size.bytes())
+            .map(CandidateDisk::disk)
+            .toList();
+    return ArrayException.refused(
+            "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
+                .formatted(size.bytes(), unit(plan), String.join(", ", disks)))
+        .withRemedy(ArrayException.Remedy.OPERATOR);
+  }
+
+  /**
+   * Refuses an on-disk layout if it is ambiguous, or if writing to it would damage metadata from
+   * newer programs.
+   */
+  private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
+      throws ArrayException {
+    long unit = unit(plan) / SectorRange.SECTOR_BYTES;
+    int block = SectorSizeDetection.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      CandidateDisk candidate = place.candidate();
+      Superblock own = candidate.superblock();
+      int sector = candidate.device().blockSizes().minimum();
+      if (!readOnly) {
+        DiskSizeCompatibilityChecker.checkLogicalBlockSize(candidate.device(), 0);
+      }
+      if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
+        throw ArrayException.failed(
+            "%s: its data begins at sector %d, which is inside a sector of the disk (%d bytes each)"
+                .formatted(candidate.disk(), own.dataOffset(), sector));
+      }
+      if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
+        DiskSizeCompatibilityChecker.checkBlocks(candidate.device(), block);
+      }
+      long room = candidate.metadata().deviceSectors() - own.dataOffset();
+      if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
+        throw ArrayException.failed(
+            "%s ends inside a sector of %d bytes, which is the sector size of another member"
+                .formatted(candidate.disk(), unit * SectorRange.SECTOR_BYTES));
+      }
+      if (place.isInSync()
+          && !readOnly
+          && !isLockless(place)
+          && !candidate.metadata().bitmapHeaders().isEmpty()
+          && candidate.metadata().bitmapHeaders().getFirst()
+              instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader _, String reason)) {
+        throw ArrayException.failed(
+            "%s: its write-intent bitmap cannot be used: %s; --readonly assembles the array"
+                .formatted(candidate.disk(), reason));
+      }
+      if (kind != BitmapKind.NONE
+          && !readOnly
+          && !(place.state() instanceof MemberState.Faulty)
+          && !own.has(SuperblockFeature.BITMAP_OFFSET)
+          && !hasUnrecordedBitmap(candidate, plan.freshest())) {
+        throw ArrayException.failed(
+            candidate.disk()
+                + ": has no place for the array's write-intent bitmap; omit the disk and"
+                + " add it again");
+      }
+    }
+    if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
+      throw ArrayException.failed(
+          "no in-sync member has a readable header of bitmap slot 0, so the number of"
+              + " slots is unknown; --readonly assembles the array");
+    }
+  }
+
+  private static boolean isLockless(AssemblyPlan.Placed place) {
+    List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
+    return place.isInSync()
+        && !headers.isEmpty()
+        && MdLocklessBitmapDetector.isIn(headers.getFirst());
+  }
+
+  /**
+   * Returns the bitmap type according to the newest superblocks. After a crash during a change of
+   * the type, the members may record different types.
+   */
+  private static BitmapKind kind(AssemblyPlan plan) {
+    BitmapKind kind = BitmapKind.NONE;
+    long newest = -1;
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      long events = place.candidate().superblock().events();
+      BitmapKind told = place.candidate().metadata().bitmapKind();
+      if (place.isInSync() && (events > newest || (events == newest && told != BitmapKind.NONE))) {
+        kind = told;
+        newest = events;
+      }
+    }
+    return kind;
+  }
+
+  /**
+   * Returns whether the disk has a bitmap that its superblock does not record, because a node died
+   * before updating the superblock.
+   */
+  private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
+    Superblock own = candidate.superblock();
+    return freshest.has(SuperblockFeature.BITMAP_OFFSET)
+        && !own.has(SuperblockFeature.BITMAP_OFFSET)
+        && own.events() + 1 == freshest.events()
+        && own.dataOffset() == freshest.dataOffset();
+  }
+
+  private static MemberSet members(AssemblyPlan plan, DiskWatchdog watch) throws ArrayException {
+    Superblock freshest = plan.freshest();
+    ImmutableList.Builder<MirrorLeg> legs = ImmutableList.builder();
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      CandidateDisk candidate = place.candidate();
+      Member member = Member.of(candidate, watch);
+      if (hasUnrecordedBitmap(candidate, freshest)) {
+        member.superblock(
+            candidate.superblock().toBuilder()
+                .bitmapOffset(freshest.bitmapOffset())
+                .bblogSize(freshest.bblogSize())
+                .bblogOffset(freshest.bblogOffset())
+                .build());
+      }
+      legs.add(new MirrorLeg(member, place.role(), place.state()));
+    }
+    return new MemberSet(legs.build(), freshest.raidDisks(), freshest.size(), freshest.events());
+  }
+
+  /**
+   * Returns the header of slot 0 of an in-sync member, or null. The returned events_cleared is the
+   * maximum over all slots of all in-sync members, because bits that any node has cleared count as
+   * cleared.
+   */
+  private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
+    BitmapHeader first = null;
+    long cleared = 0;
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      if (place.isInSync()) {
+        for (BitmapHeaderReadResult read : place.candidate().metadata().bitmapHeaders()) {
+          if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
+            first = first == null ? header : first;
+            cleared = Math.max(cleared, header.eventsCleared());
+          }
+        }
+      }
+    }
+    return first == null ? null : first.toBuilder().eventsCleared(cleared).build();
+  }
+
+  /**
+   * Returns whether each of this node's bitmap slots can be read from an in-sync member. The bits
+   * of an unreadable slot are unknown.
+   */
+  private static boolean areUsable(
+      IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
+    for (int slot = 0; slot < header.slots(); slot++) {
+      int number = slot;
+      if (ours.test(slot)
+          && plan.placed().stream()
+              .noneMatch(place -> place.isInSync() && isUsable(place.candidate(), number, kind))) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /**
+   * Returns whether a member's copy of a bitmap slot can be trusted. A bitmap with a lower event
+   * count than its superblock has missed updates. Clustered slots are exempt from this rule,
+   * because their event counts lag by design.
+   */
+  private static boolean isUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
+    if (slot >= headers.size()
+        || !(headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid)) {
+      return false;
+    }
+    BitmapHeader found = valid.header();
+    return !found.isStale()
+        && found.uuid().equals(candidate.superblock().setUuid())
+        && (kind == BitmapKind.CLUSTERED || found.events() >= candidate.superblock().events());
+  }
+
+  private static BitmapHeader newHeader(AssemblyPlan plan, BitmapKind kind) {
+    Superblock freshest = plan.freshest();
+    return BitmapHeader.builder()
+        .version(
+            kind == BitmapKind.CLUSTERED
+                ? BitmapHeader.VERSION_CLUSTERED
+                : BitmapHeader.VERSION_INTERNAL)
+        .uuid(freshest.setUuid())
+        .events(freshest.events())
+        .eventsCleared(freshest.events())
+        .syncSize(freshest.size())
+        .chunksize(chunkThatFits(plan))
+        .daemonSleep(5)
+        .clusterName("")
+        .build();
+  }
+
+  /**
+   * Returns the chunk size for a bitmap that is recreated in the space of the old one, or exists
+   * only in memory.
+   */
+  private static long chunkThatFits(AssemblyPlan plan) {
+    Superblock freshest = plan.freshest();
+    long chunk = DEFAULT_CHUNK_BYTES;
+    boolean logBehind =
+        freshest.bblogSize() > 0 && freshest.bblogOffset() > freshest.bitmapOffset();
+    long end = logBehind ? freshest.bblogOffset() : freshest.dataOffset() - freshest.superOffset();
+    long room = (end - freshest.bitmapOffset()) * SectorRange.SECTOR_BYTES;
+    while (new BitmapGeometry(freshest.size(), chunk).strideBytes() > room) {
+      chunk *= 2;
+    }
+    return chunk;
+  }
+
+  public AssemblyPlan plan() {
+    return plan;
+  }
+
+  /** Returns notices for the operator, for example about disks that are stale or were excluded. */
+  public ImmutableList<String> notices() {
+    ImmutableList.Builder<String> notices =
+        ImmutableList.<String>builder().addAll(lineup.notices()).addAll(plan.notices());
+    if (wasLockless) {
+      notices.add(
+          "its lockless bitmap was replaced by an internal bitmap; all data is copied"
+              + " once, because members may differ where nothing was ever written");
+    }
+    return notices.build();
+  }
+
+  /**
+   * Returns the disks that do not belong to the array, including former members. The content of
+   * these disks is not used.
+   */
+  public List<BlockDevice> leftOut() {
+    return ImmutableList.<BlockDevice>builder()
+        .addAll(lineup.leftOut())
+        .addAll(plan.superseded().stream().map(CandidateDisk::device).toList())
+        .build();
+  }
+
+  public BitmapKind kind() {
+    return kind;
+  }
+
+  public MemberSet members() {
+    return members;
+  }
+
+  /** Returns the header for this node's slot, with the size that the superblocks record. */
+  public BitmapHeader header() {
+    BitmapHeader.Builder own = header.toBuilder().syncSize(members.sizeSectors());
+    return bitmapLost
+        ? own.state(BitmapHeader.STATE_STALE)
+            .eventsCleared(Math.max(header.eventsCleared(), plan.freshest().events()))
+            .build()
+        : own.state(0).build();
+  }
+
+  public BitmapGeometry geometry() {
+    return new BitmapGeometry(members.sizeSectors(), header.chunksize());
+  }
+
+  /**
+   * Returns the largest sector size, in bytes, of all members that the array has or may get. The
+   * result is at least 512. Smaller requests need a read-modify-write.
+   */
+  public int unit() {
+    return unit(plan);
+  }
+
+  private static int unit(AssemblyPlan plan) {
+    int block = SectorSizeDetection.recorded(plan).map(SectorSize::bytes).orElse(0);
+    boolean endsWithBlock =
+        block != 0 && plan.freshest().size() * SectorRange.SECTOR_BYTES % block == 0;
+    return plan.placed().stream()
+        .mapToInt(place -> place.candidate().device().blockSizes().minimum())
+        .reduce(endsWithBlock ? block : SectorRange.SECTOR_BYTES, Math::max);
+  }
+
+  public SectorSize sectorSize() {
+    return sectorSize;
+  }
+
+  /** Returns whether checksums were enabled when mirrorctl last used the array. */
+  public boolean expectsChecksums() {
+    return SuperblockExtension.of(plan.freshest())
+        .filter(SuperblockExtension::expectsChecksums)
+        .isPresent();
+  }
+
+  /**
+   * Returns whether the array has a bitmap that cannot be fully trusted. In that case, the whole
+   * array is resynced, and the bitmap header is marked as stale until all bits are set on the
+   * members.
+   */
+  public boolean isBitmapLost() {
+    return bitmapLost;
+  }
+
+  /**
+   * Returns whether any disk has to be rebuilt even though its own superblock does not indicate
+   * this, for example after a rollback to a snapshot.
+   */
+  public boolean isAnyOlder() {
+    return isAnyOlder;
+  }
+
+  /** Returns the highest trace counter of a bitmap slot on any disk. */
+  public RollbackDetectionCounter lastTrace(int slot) {
+    return traces.last(slot);
+  }
+
+  public ArrayIdentity identity() {
+    return new ArrayIdentity(
+        plan.freshest().setUuid(),
+        kind,
+        kind == BitmapKind.CLUSTERED ? header.nodes() : 0,
+        unit(),
+        kind == BitmapKind.NONE ? 0 : header.chunksize(),
+        plan.freshest().size() * SectorRange.SECTOR_BYTES,
+        plan.keepsRedo(),
+        plan.keepsChecksums());
+  }
+
+  /**
+   * Loads every bit of this node's slots that is set on any in-sync member. Without a bitmap, marks
+   * everything from resync_offset onward as needing a resync.
+   */
+  public void loadBits(WriteIntentBitmap bitmap) throws IOException {
+    if (kind == BitmapKind.NONE) {
+      long from = plan.freshest().resyncOffset();
+      if (Long.compareUnsigned(from, members.sizeSectors()) < 0) {
+        bitmap.markNeeded(new SectorRange(from, members.sizeSectors()));
+      }
+      return;
+    }
+    if (bitmapLost) {
+      byte[] all = new byte[Math.toIntExact(bitmap.geometry().bitmapBytes())];
+      Arrays.fill(all, (byte) 0xFF);
+      bitmap.load(ByteBuffer.wrap(all));
+    }
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      if (place.isInSync()) {
+        loadSlots(place.candidate(), bitmap);
+      }
+    }
+  }
+
+  private void loadSlots(CandidateDisk candidate, WriteIntentBitmap bitmap) throws IOException {
+    for (int slot = 0; slot < slots(); slot++) {
+      if (ours.test(slot) && isUsable(candidate, slot, kind)) {
+        BitmapSlotStorage.loadSlot(candidate, slot, bitmap, false);
+      }
+    }
+  }
+
+  private int slots() {
+    return kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
+  }
+
+  /**
+   * Clears the slots that this node has adopted. This node's own slot must already hold their bits
+   * durably.
+   */
+  public void clearAdoptedSlots(MemberWriteDispatcher writes, int own, long leastTrace)
+      throws IOException {
+    for (int slot = 0; slot < slots(); slot++) {
+      if (slot != own && ours.test(slot)) {
+        clearSlot(writes, slot, traces.last(slot).next(leastTrace));
+      }
+    }
+  }
+
+  private void clearSlot(MemberWriteDispatcher writes, int slot, RollbackDetectionCounter trace)
+      throws IOException {
+    BitmapHeader cleared = headerOf(slot);
+    writes.toReceivers(leg -> {
+      BlockDevice device = leg.member().device();
+      BitmapSlotInitializer.write(
+          device,
+          BitmapSlotStorage.area(leg.member().superblock(), geometry(), slots()),
+          slot,
+          cleared,
+          trace);
+      device.flush();
+    });
+  }
+
+  /**
+   * Returns the header of a slot from an in-sync member. If none is readable, derives it from the
+   * header of slot 0.
+   */
+  private BitmapHeader headerOf(int slot) {
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
+      if (place.isInSync()
+          && slot < headers.size()
+          && headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid) {
+        return valid.header().toBuilder().syncSize(members.sizeSectors()).build();
+      }
+    }
+    return header.toBuilder().events(0).eventsCleared(0).syncSize(members.sizeSectors()).build();
+  }
+
+  public static void closeAll(List<? extends Closeable> devices, Throwable reason) {
+    for (Closeable device : devices) {
+      try {
+        device.close();
+      } catch (IOException e) {
+        reason.addSuppressed(e);
+      }
+    }
+  }
+}

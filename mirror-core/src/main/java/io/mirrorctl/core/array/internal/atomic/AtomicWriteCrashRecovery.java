@@ -1,0 +1,281 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
+import io.mirrorctl.core.array.internal.io.InterruptedWriteOverlay;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.RedoArea;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The recovery step that completes the atomic writes that a crash interrupted. The replay runs when
+ * an array starts and no other node is using the array. A program that is unaware of atomic writes
+ * may have used the array since the crash. Such a program may have written newer data to the same
+ * ranges, and its own data to the redo area. After such use, nothing is replayed, and any partly
+ * applied write is reported.
+ */
+public final class AtomicWriteCrashRecovery {
+  private final RedoAreaReservation redo;
+  private final ArrayIoPath data;
+  private final ArrayOptions options;
+  private final ClusterPort cluster;
+  private final List<String> notices = new ArrayList<>();
+
+  /** The interrupted writes that cannot be completed because the array is read-only. */
+  private final List<InterruptedWrite> interruptedWrites = new ArrayList<>();
+
+  public AtomicWriteCrashRecovery(
+      RedoAreaReservation redo, ArrayOptions options, ClusterPort cluster, ArrayIoPath data) {
+    this.redo = redo;
+    this.data = data;
+    this.options = options;
+    this.cluster = cluster;
+  }
+
+  /** Returns notices for the operator. */
+  public List<String> notices() {
+    return notices;
+  }
+
+  /** Returns the writes that readers must see instead of the data on the members. */
+  public List<InterruptedWrite> interruptedWrites() {
+    return interruptedWrites;
+  }
+
+  /**
+   * Completes the interrupted writes.
+   *
+   * @param kept whether the superblocks record that the redo area is valid
+   */
+  public void run(boolean kept) throws IOException {
+    if (!cluster.otherSlots().isEmpty()) {
+      if (kept) {
+        join();
+      }
+    } else if (kept) {
+      replay();
+    } else {
+      reclaimArea();
+    }
+  }
+
+  /**
+   * Starts using the redo area of an array that other nodes are already using. Those nodes, rather
+   * than this one, complete the interrupted writes of dead nodes.
+   */
+  private void join() throws IOException {
+    redo.hide(
+        redo.find()
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "the end of the array is reserved for atomic writes, but the label"
+                        + " of that area cannot be found")));
+    redo.use();
+  }
+
+  private void replay() throws IOException {
+    cluster.redo(ClusterPort.RedoUse.KEPT);
+    Optional<RedoArea> area = find();
+    if (area.isPresent()) {
+      redo.hide(area.get());
+      for (int number = 0; number < area.get().places(); number++) {
+        replaySlot(redo.place(area.get(), number));
+      }
+    }
+    if (options.readOnly()) {
+      return;
+    }
+    if (area.isPresent() && isReady(area.get())) {
+      redo.use();
+    } else {
+      redo.keep(false);
+    }
+  }
+
+  private Optional<RedoArea> find() throws IOException {
+    try {
+      return redo.find();
+    } catch (DeviceException e) {
+      handleUnreadable(e);
+      return Optional.empty();
+    }
+  }
+
+  private void replaySlot(RedoSlot place) throws IOException {
+    try {
+      if (options.readOnly()) {
+        place.read(
+            (offset, written) -> interruptedWrites.add(InterruptedWrite.of(offset, written)));
+      } else {
+        place.readForAll(this::finish);
+      }
+    } catch (DeviceException e) {
+      handleUnreadable(e);
+    }
+  }
+
+  /**
+   * Handles an unreadable redo record, which may belong to a partly applied write. Fails unless the
+   * assembly is forced.
+   */
+  private void handleUnreadable(DeviceException cause) throws IOException {
+    if (cause.failure() != IoFailure.MEDIUM) {
+      throw cause;
+    }
+    if (!options.force()) {
+      throw ArrayException.failed(
+              ("an atomic write may have been interrupted, and its redo record cannot be read:"
+                      + " %s; try again with all members connected and readable. Otherwise, --force"
+                      + " discards the write, which may leave its blocks partly old and partly new")
+                  .formatted(cause.getMessage()),
+              cause)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+    notices.add(
+        "an atomic write may have been interrupted, and cannot be read: " + cause.getMessage());
+  }
+
+  /**
+   * Returns whether the redo area can be used. An unusable area is exposed to clients, as it will
+   * be on nodes that join later.
+   */
+  private boolean isReady(RedoArea area) throws IOException {
+    boolean ready = areCleared(area) && isLargeEnough(area);
+    if (!ready) {
+      redo.expose();
+    }
+    return ready;
+  }
+
+  private boolean isLargeEnough(RedoArea area) {
+    boolean enough = area.places() >= redo.placesNeeded();
+    if (!enough) {
+      notices.add(
+          "atomic writes are off, because their redo area was created for fewer nodes;"
+              + " ordinary writes still work. To create a larger area, first move any data away"
+              + " from the end of the array, where it would be lost; then run mirrorctl target"
+              + " unmap, and target map with --atomic --force");
+    }
+    return enough;
+  }
+
+  /**
+   * Clears all redo slots, because a member that was not read may still hold a record. Returns
+   * false if clearing fails, in which case the area must be treated as invalid.
+   */
+  private boolean areCleared(RedoArea area) throws IOException {
+    try {
+      for (int number = 0; number < area.places(); number++) {
+        redo.place(area, number).clear();
+      }
+      return true;
+    } catch (DeviceException e) {
+      notices.add("atomic writes are off, because I/O to the redo area failed: " + e.getMessage());
+      return false;
+    }
+  }
+
+  /**
+   * Reclaims the redo area after another program has used the array and treated the area as
+   * ordinary data. An empty area is reserved again. An area that contains data is exposed to
+   * clients.
+   */
+  private void reclaimArea() throws IOException {
+    Optional<RedoArea> empty;
+    try {
+      empty = redo.find();
+      if (empty.isPresent() && !redo.isEmpty(empty.get())) {
+        notices.add(
+            "atomic writes are off, because another program may have data at the end of the"
+                + " array; ordinary writes still work. To enable atomic writes, first move that"
+                + " data, which would be lost; then run mirrorctl target unmap, and target map"
+                + " with --atomic --force");
+        for (int number = 0; number < empty.get().places(); number++) {
+          redo.place(empty.get(), number).read(this::reportIfPartial);
+        }
+        empty = Optional.empty();
+      }
+    } catch (DeviceException e) {
+      return; // The array can start even if the redo area is unreadable.
+    }
+    if (empty.isPresent() && cluster.ordersRequests()) {
+      redo.hide(empty.get());
+      if (!options.readOnly()) {
+        redo.keep(isReady(empty.get()));
+      }
+    }
+  }
+
+  private void finish(long offset, ByteBuffer written) throws IOException {
+    try {
+      data.continueWrite(offset, written);
+    } catch (DeviceException e) {
+      if (!options.force()) {
+        throw ArrayException.failed(
+                ("an atomic write of %d bytes at byte %d was interrupted and cannot be finished:"
+                        + " %s; fix the disk error and try again. Otherwise, --force discards the write,"
+                        + " which may leave its blocks partly old and partly new")
+                    .formatted(written.remaining(), offset, e.getMessage()),
+                e)
+            .withRemedy(ArrayException.Remedy.OPERATOR);
+      }
+      reportInterrupted(offset, written, "could not be finished: " + e.getMessage());
+    }
+  }
+
+  /** Leaves the data of the range unchanged, and reports the write if it is only partly applied. */
+  private void reportIfPartial(long offset, ByteBuffer written) throws IOException {
+    ByteBuffer now = data.readHeld(offset, written.remaining());
+    int same = 0;
+    for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
+      ByteBuffer sector = written.slice(at, SectorRange.SECTOR_BYTES);
+      same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
+    }
+    if (same > 0 && same < written.remaining()) {
+      reportInterrupted(offset, written, "another program has used the array since");
+    }
+  }
+
+  private void reportInterrupted(long offset, ByteBuffer written, String why) {
+    notices.add(
+        "an atomic write was interrupted, and %s; of the %d bytes at byte %d some may be new and some old"
+            .formatted(why, written.remaining(), offset));
+  }
+
+  /**
+   * An atomic write that is only partly applied, in an array that is read-only.
+   *
+   * @param data the complete data of the write
+   */
+  public record InterruptedWrite(long offset, ByteBuffer data) implements InterruptedWriteOverlay {
+
+    static InterruptedWrite of(long offset, ByteBuffer written) {
+      ByteBuffer copy = ByteBuffer.allocate(written.remaining());
+      return new InterruptedWrite(offset, copy.put(written.duplicate()).flip());
+    }
+
+    /**
+     * Overlays this write on data that was read.
+     *
+     * @param read the data that was read at this array offset, from the buffer's position to its
+     *     limit
+     */
+    @Override
+    public void showIn(long at, ByteBuffer read) {
+      long from = Math.max(at, offset);
+      long end = Math.min(at + read.remaining(), offset + data.limit());
+      if (from < end) {
+        read.put(
+            read.position() + (int) (from - at), data, (int) (from - offset), (int) (end - from));
+      }
+    }
+  }
+}

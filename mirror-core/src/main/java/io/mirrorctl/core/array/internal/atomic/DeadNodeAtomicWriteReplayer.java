@@ -1,0 +1,87 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.io.ArrayIoPath;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.RedoArea;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * The takeover step that completes the atomic writes of dead nodes in an array that other nodes are
+ * still using. The ranges of those writes remain blocked until the writes are complete, so this
+ * class never waits for another node. An operation that would have to wait fails instead, and the
+ * caller retries the operation.
+ */
+public final class DeadNodeAtomicWriteReplayer {
+  private final RangeLock ranges;
+  private final SuspendedWriteRanges suspended;
+  private final RedoAreaReservation redo;
+  private final ArrayIoPath data;
+
+  public DeadNodeAtomicWriteReplayer(
+      RedoAreaReservation redo,
+      RangeLock ranges,
+      SuspendedWriteRanges suspended,
+      ArrayIoPath data) {
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.redo = redo;
+    this.data = data;
+  }
+
+  /** Completes the interrupted atomic write of a slot; see {@link ArrayControl#finishWrite}. */
+  public void finish(int slot, Set<Integer> gone) throws IOException {
+    Optional<RedoArea> area = redo.hidden();
+    if (area.isEmpty()) {
+      return;
+    }
+    gone.forEach(one -> suspended.suspend(one, List.of()));
+    try {
+      finish(redo.place(area.get(), slot));
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      throw ArrayException.failed(
+              ("an atomic write of a dead node cannot be finished: %s; fix the disk error if"
+                      + " possible. Otherwise, stop the array on all nodes and assemble it on one with"
+                      + " --force, which discards the write and may leave its blocks partly old and"
+                      + " partly new")
+                  .formatted(e.getMessage()),
+              e)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+  }
+
+  private void finish(RedoSlot place) throws IOException {
+    SectorRange target = place.target();
+    checkNotCopied(place.range());
+    checkNotCopied(target);
+    try (var _ = ranges.acquire(place.range(), target)) {
+      place.readForAll(data::continueWrite);
+      place.clear();
+    }
+  }
+
+  /**
+   * Fails if another node is copying the range. Waiting could deadlock, because the copying node
+   * may need the cluster token to continue, and the caller holds the token.
+   */
+  private void checkNotCopied(SectorRange range) throws DeviceException {
+    for (List<SectorRange> windows : suspended.windows().values()) {
+      if (windows.stream().anyMatch(range::overlaps)) {
+        throw new DeviceException(
+            IoFailure.BUSY,
+            "an atomic write cannot be completed while another node is copying that range");
+      }
+    }
+  }
+}

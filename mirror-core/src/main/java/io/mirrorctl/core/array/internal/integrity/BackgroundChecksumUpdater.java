@@ -1,0 +1,266 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.HashSet;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.function.IntPredicate;
+
+/**
+ * The background maintenance of checksums. The maintenance stores <em>notes</em>, which are
+ * checksums that exist only in memory, in their pages. It also computes the checksums of stale
+ * blocks and unknown pages from the data, which is called <em>filling</em>. The resync package
+ * decides when and how fast pages are filled.
+ *
+ * <p>On a shared array, each node fills the pages that it has marked as outdated. A <em>turn</em>
+ * is the period in which a node holds the permit to copy data. The node stores each page in the
+ * same turn in which it filled the page, so pages are stored in the order in which their data was
+ * read. If a stored page does not reflect a write, the node that performed the write still has the
+ * page marked as outdated.
+ *
+ * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may
+ * be called from any thread.
+ */
+public final class BackgroundChecksumUpdater {
+  private static final System.Logger LOG =
+      System.getLogger(BackgroundChecksumUpdater.class.getName());
+
+  /**
+   * The divisor that limits the time spent on storing pages while clients are active. The limit is
+   * the interval between two ticks divided by this number.
+   */
+  private static final int BUSY_TIME_DIVISOR = 20;
+
+  /**
+   * The time limit for storing pages when the array stops. The checksums of the remaining pages are
+   * recomputed later.
+   */
+  private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
+
+  /**
+   * The number of ticks in an aging period. The checksums of a page that clients keep writing are
+   * computed after one to two periods.
+   */
+  private static final int AGING_TICKS = 12;
+
+  private final WriteIntentBitmap bitmap;
+  private final ClusterPort cluster;
+  private final ArrayChecksums checksums;
+
+  /**
+   * The pages that received computed checksums since this node acquired the permit to copy data,
+   * and that have not been stored yet. Guarded by the set's own monitor.
+   */
+  private final Set<Integer> computedPages = new HashSet<>();
+
+  private int ticks;
+  private volatile Runnable waker = () -> {};
+
+  BackgroundChecksumUpdater(
+      WriteIntentBitmap bitmap, ClusterPort cluster, ArrayChecksums checksums) {
+    this.bitmap = bitmap;
+    this.cluster = cluster;
+    this.checksums = checksums;
+  }
+
+  /** Registers a callback that runs whenever there may be checksums to compute. */
+  public void onWork(Runnable wake) {
+    waker = wake;
+  }
+
+  void wake() {
+    waker.run();
+  }
+
+  /**
+   * Returns the first range at or after {@code from} whose checksums should be computed now. Ranges
+   * that this node is writing are postponed, because the next write would invalidate the result.
+   *
+   * @param sectors the approximate maximum length
+   */
+  public Optional<SectorRange> unfilled(long from, long sectors) {
+    return checksums
+        .kept()
+        .flatMap(kept -> unfilled(kept, from, sectors, page -> isDue(kept, page)));
+  }
+
+  private boolean isDue(ChecksumComponents kept, int page) {
+    return kept.keeper().isIdle(page)
+        || kept.table().isOverdue(page)
+        || (!cluster.isShared() && kept.table().isUnknown(page));
+  }
+
+  /**
+   * Returns the first range of blocks with stale checksums at or after {@code from}. Only pages
+   * that also contain valid checksums are considered.
+   */
+  public Optional<SectorRange> stale(long from) {
+    return checksums
+        .kept()
+        .flatMap(kept -> unfilled(kept, from, 1, page -> !kept.table().isUnknown(page)));
+  }
+
+  private Optional<SectorRange> unfilled(
+      ChecksumComponents kept, long from, long sectors, IntPredicate due) {
+    if (!kept.keeper().mayStore()) {
+      return Optional.empty();
+    }
+    ChecksumTable table = kept.table();
+    SectorRange found = null;
+    int first = kept.area().firstPage(SectorRange.ofLength(from, 1));
+    for (int page = table.nextUnfilled(first); page >= 0; page = table.nextUnfilled(page + 1)) {
+      boolean wanted = due.test(page) && !bitmap.isAnyNeeded(kept.area().rangeOf(page));
+      SectorRange next = wanted ? table.unfilledIn(page, from).orElse(null) : null;
+      if (found == null) {
+        found = next;
+      } else if (next != null && next.start() == found.end() && found.length() < sectors) {
+        found = new SectorRange(found.start(), next.end());
+      } else {
+        break;
+      }
+    }
+    return Optional.ofNullable(found);
+  }
+
+  /** Returns whether the array has checksums and no node has any left to compute. */
+  public boolean isComplete() {
+    return checksums.kept().filter(kept -> kept.coverage().isComplete()).isPresent();
+  }
+
+  /** Returns the first sector covered by the page that contains the checksum of {@code sector}. */
+  public long startOfPage(long sector) {
+    return checksums
+        .kept()
+        .map(ChecksumComponents::area)
+        .filter(area -> sector < area.rangeOf(area.pages() - 1).end())
+        .map(area -> area.rangeOf(area.firstPage(SectorRange.ofLength(sector, 1))).start())
+        .orElse(sector);
+  }
+
+  /**
+   * Starts a turn, which is the period in which this node holds the permit to copy or compare data.
+   * Clears the cache, because other nodes may have changed pages.
+   */
+  public void beginTurn() {
+    checksums.kept().ifPresent(kept -> kept.table().clearCache());
+  }
+
+  /**
+   * Records checksums that were computed from the data. The caller has locked the range and has
+   * called {@link #beginTurn}.
+   *
+   * @param before the checksums that were expected for the range
+   */
+  public void recordComputed(
+      ChecksumComponents kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
+    if (kept.keeper().mayStore()) {
+      Set<Integer> pages = kept.table().learn(kept.lookup().retainValid(range, read), before);
+      synchronized (computedPages) {
+        computedPages.addAll(pages);
+      }
+    }
+  }
+
+  /**
+   * Stores the checksums computed since {@link #beginTurn}, if enough pages have accumulated. Must
+   * be called after one range is finished and before the next is started.
+   */
+  public void checkpoint() throws IOException {
+    ChecksumComponents kept = checksums.kept().orElse(null);
+    boolean isMuch;
+    synchronized (computedPages) {
+      isMuch = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
+    }
+    if (kept != null && isMuch) {
+      storeComputed(kept);
+    }
+  }
+
+  /**
+   * Stores the checksums computed since {@link #beginTurn}. Must be called before the permit to
+   * copy data is released.
+   */
+  public void endTurn() throws IOException {
+    ChecksumComponents kept = checksums.kept().orElse(null);
+    try {
+      if (kept != null) {
+        storeComputed(kept);
+      }
+    } finally {
+      if (kept != null && cluster.isShared()) {
+        kept.table().forgetNotes();
+      }
+    }
+  }
+
+  private void storeComputed(ChecksumComponents kept) throws IOException {
+    Set<Integer> pages;
+    synchronized (computedPages) {
+      pages = Set.copyOf(computedPages);
+      computedPages.clear();
+    }
+    kept.keeper().store(page -> cluster.isShared() || pages.contains(page), Long.MAX_VALUE);
+  }
+
+  /**
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A
+   * checksum page whose bitmap bits are set would be invalid after a crash, so such a page is
+   * stored only to free memory.
+   *
+   * @param besideClients whether clients have issued requests since the previous call
+   */
+  public void tick(boolean besideClients) throws IOException {
+    ChecksumComponents kept = checksums.kept().orElse(null);
+    if (kept == null) {
+      return;
+    }
+    if (++ticks % AGING_TICKS == 0) {
+      kept.table().age();
+    }
+    if (cluster.isShared()) {
+      kept.coverage().pollMarks();
+    } else {
+      long nanos = TimeUnit.SECONDS.toNanos(bitmap.header().daemonSleep());
+      boolean isCrowded = kept.table().isCrowded();
+      kept.keeper()
+          .store(
+              page -> isCrowded || kept.keeper().isIdle(page),
+              nanos / (besideClients ? BUSY_TIME_DIVISOR : 2));
+    }
+    kept.keeper().writeMarks();
+    if (kept.keeper().mayStore()) {
+      kept.coverage().scan(cluster.isShared());
+    }
+    wake();
+  }
+
+  /**
+   * Writes pending checksum state when the array stops. Must be called after all client requests
+   * and checksum computations have ended. If the write fails, the affected pages stay marked as
+   * outdated.
+   */
+  public void stop() {
+    ChecksumComponents kept = checksums.kept().orElse(null);
+    if (kept == null) {
+      return;
+    }
+    try {
+      if (!cluster.isShared()) {
+        kept.keeper().store(_ -> true, STOP_TIMEOUT_NANOS);
+      }
+      kept.keeper().writeMarks();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "cannot store all checksums; the missing ones will be recomputed at the next start: {0}",
+          e.getMessage());
+    }
+  }
+}

@@ -1,0 +1,144 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.ReadChecksumCache;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.util.BitSet;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * A tracker of how much of an array has checksums. The tracker polls the marks with which other
+ * nodes flag checksum pages as outdated. It also scans the stored pages once for blocks without a
+ * checksum, so that the missing checksums can be computed. Blocks lack a checksum after partial
+ * writes by earlier releases, or if their page is damaged on all members.
+ *
+ * <p>Threading: one thread polls and scans; any thread may call the other methods.
+ */
+final class ChecksumCoverageTracker {
+  /**
+   * The maximum number of pages that one scan step reads again because other nodes have stored
+   * them.
+   */
+  private static final int MAX_REREADS = 64;
+
+  private final int ownSlot;
+  private final ChecksumTable table;
+  private final ChecksumStorage storage;
+  private final ReadChecksumCache hints;
+
+  /**
+   * The pages that other nodes had marked as outdated at the last poll. Guarded by this object's
+   * monitor.
+   */
+  private final BitSet peerMarks = new BitSet();
+
+  /**
+   * The pages that other nodes have stored since this node last counted the checksums in those
+   * pages.
+   */
+  private final BitSet changed = new BitSet();
+
+  private final AtomicBoolean rescanRequested = new AtomicBoolean();
+  private int nextMarkBlock;
+  private int nextPage;
+
+  ChecksumCoverageTracker(
+      int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadChecksumCache hints) {
+    this.ownSlot = ownSlot;
+    this.table = table;
+    this.storage = storage;
+    this.hints = hints;
+  }
+
+  /** Reads the next block of the marks with which other nodes flag pages as outdated. */
+  void pollMarks() throws IOException {
+    nextMarkBlock %= table.area().markBlocks();
+    pollMarks(nextMarkBlock++);
+  }
+
+  private void pollMarks(int index) throws IOException {
+    var marks = new BitSet();
+    for (int slot = 0; slot < table.area().slots(); slot++) {
+      if (slot != ownSlot) {
+        marks.or(storage.readMarks(slot, index));
+      }
+    }
+    int first = index * MARKS_PER_BLOCK;
+    synchronized (this) {
+      BitSet removed = peerMarks.get(first, first + MARKS_PER_BLOCK);
+      removed.andNot(marks);
+      removed.stream()
+          .map(mark -> first + mark)
+          .forEach(page -> {
+            peerMarks.clear(page);
+            changed.set(page);
+            hints.evict(page);
+          });
+      marks.stream().forEach(mark -> peerMarks.set(first + mark));
+    }
+  }
+
+  /** Records that another node has marked the given page and all later pages as outdated. */
+  synchronized void markedByPeer(int firstPage) {
+    peerMarks.set(firstPage, table.area().pages());
+  }
+
+  private synchronized boolean isMarkedByPeer(int page) {
+    return peerMarks.get(page);
+  }
+
+  /** Restarts the scan at the first page. */
+  void rescan() {
+    rescanRequested.set(true);
+  }
+
+  /** Examines the next stored pages. */
+  void scan(boolean isShared) throws IOException {
+    for (int page : changed.stream().limit(MAX_REREADS).toArray()) {
+      table.countGaps(page, storage.readPages(page, 1).getFirst().newest());
+      changed.clear(page);
+    }
+    if (rescanRequested.getAndSet(false)) {
+      nextPage = 0;
+    }
+    int count = Math.min(ChecksumStorage.MAX_BLOCKS, table.area().pages() - nextPage);
+    count = Math.min(count, MARKS_PER_BLOCK - nextPage % MARKS_PER_BLOCK);
+    if (count == 0) {
+      return;
+    }
+    if (isShared) {
+      pollMarks(nextPage / MARKS_PER_BLOCK);
+    }
+    // Take this snapshot first, because a page whose checksums are computed during the read would
+    // appear to have none.
+    BitSet unknown = table.unknown();
+    for (ChecksumStorage.StoredPage found : storage.readPages(nextPage, count)) {
+      if (!unknown.get(nextPage) && !isMarkedByPeer(nextPage)) {
+        table.invalidateGaps(nextPage, found.newest());
+      }
+      nextPage++;
+    }
+  }
+
+  /**
+   * Returns the number of bytes that have checksums. A page that another node has marked as
+   * outdated counts as uncovered.
+   */
+  synchronized long coveredBytes() {
+    ChecksumArea area = table.area();
+    long uncovered = table.uncoveredBlocks(peerMarks);
+    return uncovered >= area.blocks() ? 0 : area.arrayBytes() - uncovered * BLOCK_BYTES;
+  }
+
+  /**
+   * Returns whether no node has checksums left to compute. Blocks whose copies differ get no
+   * checksum.
+   */
+  synchronized boolean isComplete() {
+    return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;
+  }
+}

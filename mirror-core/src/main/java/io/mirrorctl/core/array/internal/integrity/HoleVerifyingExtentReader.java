@@ -1,0 +1,101 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.io.AllocationMapReader;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/**
+ * An extent reader that verifies holes before it reports them. A backup tool does not read holes,
+ * so a member that has lost data must not be the only evidence for a hole. If the array has
+ * checksums, a hole must be confirmed by all other in-sync members or by the checksums. An
+ * unconfirmed hole is reported as data, which is verified when it is read.
+ *
+ * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
+ */
+public record HoleVerifyingExtentReader(
+    MemberSetManager members,
+    MemberIoQuiesceGate gate,
+    Supplier<Optional<ChecksumComponents>> checksums,
+    boolean isShared)
+    implements AllocationMapReader {
+  /**
+   * The maximum number of bytes that one request covers, which limits the checksums that must be
+   * read. Clients send another request for the rest.
+   */
+  private static final long MAX_VERIFIED_BYTES = 256L << 20;
+
+  /** Returns at least one extent, starting at the beginning of the given part of the array. */
+  @Override
+  public List<Extent> of(ReadMemberSelector.Part part) throws IOException {
+    ChecksumComponents kept = checksums.get().orElse(null);
+    if (kept == null) {
+      return query(part.leg(), part.offset(), part.length());
+    }
+    List<Extent> verified = new ArrayList<>();
+    long at = part.offset();
+    for (Extent extent : query(part.leg(), at, Math.min(part.length(), MAX_VERIFIED_BYTES))) {
+      boolean isData = !extent.hole() && !extent.zero();
+      verified.add(
+          isData || isConfirmed(kept, part.leg(), at, extent.length())
+              ? extent
+              : new Extent(extent.length(), false, false));
+      at += extent.length();
+    }
+    return verified;
+  }
+
+  private boolean isConfirmed(ChecksumComponents kept, MirrorLeg reporter, long offset, long length)
+      throws IOException {
+    SectorRange range = SectorRange.coveringBytes(offset, length);
+    List<MirrorLeg> others;
+    gate.enter();
+    try {
+      others =
+          members.readable().stream().filter(leg -> leg.member() != reporter.member()).toList();
+      if (!others.isEmpty()
+          && others.stream().allMatch(leg -> ParallelMemberIo.isHole(leg, range))) {
+        return true;
+      }
+    } finally {
+      gate.exit();
+    }
+    if (isShared) {
+      // Another node's write may have made the checksums obsolete, so they can cast doubt on a hole
+      // but cannot confirm it.
+      return others.isEmpty()
+          && !LastKnownChecksums.read(kept, range).unmarked().contradictsZeroes();
+    }
+    BlockChecksums values = kept.lookup().expected(range, true);
+    return !values.contradictsZeroes()
+        && (others.isEmpty() || ChecksumBlockSectorConverter.areAllKnown(values));
+  }
+
+  /**
+   * Returns a member's extents. A member that cannot report its extents is assumed to hold data
+   * everywhere.
+   */
+  private List<Extent> query(MirrorLeg leg, long offset, long length) throws IOException {
+    gate.enter();
+    try {
+      return leg.member().extents(offset, length);
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      return List.of(new Extent(length, false, false));
+    } finally {
+      gate.exit();
+    }
+  }
+}

@@ -1,0 +1,43 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+
+/**
+ * A hook through which a higher layer, such as checksums, observes the data of writes and verifies
+ * the data of reads. While that feature is disabled, every read passes verification.
+ *
+ * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
+ */
+public interface DataIntegrityHook {
+  /** Announces a write, and returns the action to run after it has succeeded on the members. */
+  Runnable writing(ParallelMemberIo.Write write);
+
+  /**
+   * Announces that a range is about to be zeroed, and returns the action to run after the zeroing
+   * has succeeded.
+   */
+  Runnable zeroing(SectorRange range);
+
+  /** Returns the range that a read has to lock so that it can be verified. */
+  SectorRange toHold(long offset, int length);
+
+  /** Returns whether verifying a read of the given range needs further I/O. */
+  boolean waitsFor(long offset, int length);
+
+  /** Returns whether the data can be accepted without calling {@link #verify}. */
+  boolean passes(long offset, ByteBuffer data);
+
+  /** Verifies the data of a read, and replaces the parts that are wrong. */
+  void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
+
+  /**
+   * Verifies a read for a caller that holds the range lock, and releases that lock temporarily if a
+   * repair requires it. Returns whether the caller has to repeat the read.
+   */
+  boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
+}

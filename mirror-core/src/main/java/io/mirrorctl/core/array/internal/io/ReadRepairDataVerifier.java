@@ -1,0 +1,19 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.Member;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Set;
+
+/**
+ * A hook through which a higher-level feature, such as checksums, verifies the data that {@link
+ * ReadRepair} is about to write over unreadable sectors.
+ */
+public interface ReadRepairDataVerifier {
+  /**
+   * Corrects the data if necessary, and returns whether it may be written to the unreadable
+   * members.
+   */
+  boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException;
+}

@@ -1,0 +1,149 @@
+package io.mirrorctl.core.array.internal.lifecycle;
+
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import java.io.IOException;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
+ * mark the array as dirty, and this node's bitmap slot contains the bits of all slots for which the
+ * node is responsible.
+ */
+public final class ArrayStartupMetadataWriter {
+  private final BitmapKind kind;
+  private final ArrayOptions options;
+  private final MemberWriteDispatcher writes;
+  private final WriteIntentBitmap bitmap;
+  private final BitmapSlotStorage storage;
+  private final Env env;
+  private final MemberSetManager members;
+  private final ClusterPort cluster;
+  private final SuperblockWriter superblocks;
+
+  public ArrayStartupMetadataWriter(
+      BitmapKind kind,
+      ArrayOptions options,
+      MemberSetManager members,
+      MemberWriteDispatcher writes,
+      WriteIntentBitmap bitmap,
+      BitmapSlotStorage storage,
+      SuperblockWriter superblocks,
+      ClusterPort cluster,
+      Env env) {
+    this.kind = kind;
+    this.options = options;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
+    this.superblocks = superblocks;
+  }
+
+  void run(AssembledArrayState assembly) throws IOException {
+    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, env.wallClock().instant());
+    if (kind != BitmapKind.NONE) {
+      bitmap.follow(assembly.lastTrace(cluster.slot()), leastTrace);
+    }
+    boolean saysWritten = assembly.plan().freshest().resyncOffset() == 0;
+    superblocks.resyncOffset(0);
+    if (assembly.isAnyOlder()) {
+      recordRebuildingMembers();
+    }
+    // Erase foreign metadata only now, because that metadata shows which disks must be rebuilt.
+    if (options.force()) {
+      for (AssemblyPlan.Placed place : assembly.plan().placed()) {
+        place.candidate().eraseLaterOwner();
+      }
+    }
+    if (cluster.otherSlots().isEmpty() || !saysWritten) {
+      members.change(set -> set);
+      leaveTraceWithoutBitmap(kind, members);
+    }
+    Optional<PostLeaseWriteImpact> late = cluster.late();
+    if (late.filter(PostLeaseWriteImpact::metadata).isPresent()) {
+      // No slot reliably shows which bits were cleared at lower event counts.
+      long events = members.current().events();
+      bitmap.updateHeader(header ->
+          header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
+    }
+    bitmap.rewriteAll();
+    if (late.isPresent()) {
+      markLate(late.get());
+    }
+    if (assembly.isBitmapLost()) {
+      bitmap.updateHeader(header -> header.toBuilder().state(0).build());
+    }
+    assembly.clearAdoptedSlots(writes, cluster.slot(), leastTrace);
+    if (!cluster.isShared()) {
+      storage.ownAllSlots();
+    }
+  }
+
+  /**
+   * Records in the superblocks which members are being rebuilt. This must happen first, because a
+   * member's bitmap slots reveal that it is outdated only until the slots are written. An absent
+   * member may record a different state with the current event count.
+   */
+  private void recordRebuildingMembers() throws IOException {
+    MemberSet set = members.current();
+    // An internal bitmap is valid only if it has the event count of the superblocks. That bitmap is
+    // written later, so the count must not increase here.
+    boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
+    MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
+    List<ParallelMemberIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
+    failures.addAll(superblocks.write(set, told, false));
+    for (ParallelMemberIo.Failure failure : failures) {
+      if (!members.condemn(failure)) {
+        throw failure.cause();
+      }
+    }
+  }
+
+  /**
+   * Marks for resync the ranges in which delayed writes of this node may have left the members
+   * different. If a delayed write may have hit a bitmap slot, the whole array is marked, because
+   * the slot may have a new owner.
+   */
+  private void markLate(PostLeaseWriteImpact late) throws IOException {
+    List<SectorRange> needed =
+        late.metadata()
+            ? List.of(new SectorRange(0, members.current().sizeSectors()))
+            : late.data().values().asList();
+    for (SectorRange range : needed) {
+      bitmap.markNeeded(range);
+    }
+  }
+
+  /**
+   * Increments the event count once more if the array has no bitmap. Such an array has no bitmap
+   * slot with a trace, so it increments the count twice when it starts and stops. A crash makes a
+   * member miss at most one increment, so a member that has missed both increments is known to be
+   * stale.
+   */
+  static void leaveTraceWithoutBitmap(BitmapKind kind, MemberSetManager members)
+      throws IOException {
+    if (kind == BitmapKind.NONE) {
+      members.change(set -> set);
+    }
+  }
+}

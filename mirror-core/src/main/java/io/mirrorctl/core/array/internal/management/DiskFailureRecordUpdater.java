@@ -1,0 +1,131 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.DiskLocator;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
+ * the facts that no I/O error reports: members that were missing when the array started, members
+ * that are in use again or were replaced, and read errors on the last in-sync member.
+ *
+ * <p>Threading: one thread at a time.
+ */
+public final class DiskFailureRecordUpdater {
+  private final MemberSetManager members;
+  private final DiskFailureRecorder journal;
+  private final Set<Integer> missingAtStart;
+  private final long eventsAtStart;
+  private final boolean firstNode;
+  private final boolean forced;
+
+  /**
+   * The read error count of each in-sync member when the array last had redundancy to correct such
+   * errors.
+   */
+  private Map<UUID, Integer> correctedErrors = Map.of();
+
+  private boolean startRecorded;
+
+  /**
+   * Creates the upkeep for an array that has just started.
+   *
+   * @param missingAtStart the numbers of the members without which this node started the array
+   * @param firstNode whether no other node was using the array
+   * @param forced whether the start may have used stale disks
+   */
+  public DiskFailureRecordUpdater(
+      MemberSetManager members, Set<Integer> missingAtStart, boolean firstNode, boolean forced) {
+    this.members = members;
+    this.journal = members.failures();
+    this.missingAtStart = missingAtStart;
+    this.eventsAtStart = members.current().events();
+    this.firstNode = firstNode;
+    this.forced = forced;
+  }
+
+  /** Updates the record and returns it. */
+  DiskFailureRecord update(MemberSet set, DiskLocator locator) throws IOException {
+    if (firstNode && !startRecorded) {
+      recordStart(locator);
+      startRecorded = true;
+    }
+    return journal.update(record -> reconciled(record, set));
+  }
+
+  private void recordStart(DiskLocator locator) throws IOException {
+    // The event count decreases when an array is forced to start or is restored from a backup.
+    DiskFailureRecord record =
+        journal.update(stored ->
+            stored.without(entry ->
+                (forced && entry.cause().isTransient())
+                    || entry.failure().before() > members.current().events()));
+    for (int number : missingAtStart) {
+      DiskId disk = record.diskWithNumber(number);
+      Optional<DiskId> excluded = locator.findExcluded(disk);
+      DiskFailureCause cause =
+          forced || excluded.isPresent() ? DiskFailureCause.EXCLUDED : DiskFailureCause.UNREACHABLE;
+      journal.report(
+          excluded.orElse(disk), new DiskFailure(cause, eventsAtStart - 1, eventsAtStart + 1));
+    }
+  }
+
+  private DiskFailureRecord reconciled(DiskFailureRecord stored, MemberSet set) {
+    DiskFailureRecord record = stored;
+    for (MirrorLeg leg : set.legs()) {
+      record = record.identified(leg.member().id());
+      if (!leg.isFaulty()) {
+        record = record.inUse(leg.member().id(), set.events());
+      }
+    }
+    for (DiskFailureHistory entry : record.disks()) {
+      boolean isOut =
+          entry.cause() != DiskFailureCause.NONE && entry.failure().after() <= set.events();
+      if (isOut && set.isComplete()) {
+        record =
+            set.has(entry.disk().uuid())
+                ? record.update(entry, old -> old.withCause(DiskFailureCause.REPLACED))
+                : record.without(entry::equals);
+      } else if (entry.cause().isTransient() && hasUncorrectedErrors(set)) {
+        record = record.update(entry, old -> old.withCause(DiskFailureCause.SOURCE_ERRORS));
+      }
+    }
+    return record;
+  }
+
+  /** Samples the read error counters. Errors are harmless while the array has redundancy. */
+  void sampleReadErrors(MemberSet set) {
+    if (set.inSync().size() > 1) {
+      correctedErrors =
+          set.inSync().stream()
+              .map(MirrorLeg::member)
+              .collect(toImmutableMap(Member::uuid, member -> member.readErrors().get()));
+    }
+  }
+
+  /**
+   * Returns whether the only in-sync member has unreadable data, of which a failed disk may still
+   * hold a good copy.
+   */
+  boolean hasUncorrectedErrors(MemberSet set) {
+    Member source = set.inSync().getFirst().member();
+    return set.inSync().size() == 1
+        && (source.readErrors().get() > correctedErrors.getOrDefault(source.uuid(), 0)
+            || !source.badBlocks().isEmpty());
+  }
+}

@@ -1,0 +1,476 @@
+package io.mirrorctl.core.array.internal.management;
+
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockLogLayout;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * Prepares an incoming disk to join a running array. This class writes the bitmap slots and the
+ * bad-block log; the superblock is written by the member change that adds the disk. In a shared
+ * array, the other nodes must find the disk first. For that purpose, the disk receives an
+ * <em>announcement</em>, which is a superblock that lists no members. The announcement is removed
+ * if the disk does not become a member.
+ */
+public final class NewMemberDiskInitializer {
+  private final String name;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final MaxMemberSectorSize unit;
+  private final MemberSetManager members;
+  private final ResyncThreadCoordinator syncGate;
+  private final WriteIntentBitmap bitmap;
+  private final BitmapSlotStorage storage;
+  private final MetadataAreas areas;
+  private final DiskWatchdog watch;
+  private final DiskIdentityMonitor expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final ArrayChecksums checksums;
+
+  public NewMemberDiskInitializer(
+      String name,
+      UUID uuid,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      MaxMemberSectorSize unit,
+      MemberSetManager members,
+      ResyncThreadCoordinator syncGate,
+      WriteIntentBitmap bitmap,
+      BitmapSlotStorage storage,
+      MetadataAreas areas,
+      DiskWatchdog watch,
+      DiskIdentityMonitor expected,
+      ClusterPort cluster,
+      Env env,
+      ArrayChecksums checksums) {
+    this.name = name;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.unit = unit;
+    this.members = members;
+    this.syncGate = syncGate;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.areas = areas;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.checksums = checksums;
+  }
+
+  /**
+   * Verifies that the disk may be overwritten, which may take several seconds.
+   *
+   * @param force whether to accept a disk that contains data
+   */
+  public void check(BlockDevice device, boolean force) throws IOException {
+    checkFree(device, force);
+    InUseDiskGuard.check(device, env);
+  }
+
+  private void checkFree(BlockDevice device, boolean force) throws IOException {
+    Optional<String> foreign = ExistingDataDetector.find(device);
+    if (foreign.isPresent() && !force && !isAnnouncement(device)) {
+      throw ArrayException.refused(
+          device.name()
+              + " holds "
+              + foreign.get()
+              + "; use an empty disk, or back this one up first; --force overwrites it, and its"
+              + " contents are lost");
+    }
+  }
+
+  /**
+   * Returns whether the disk carries an announcement for this array, left by a node that died while
+   * it was adding the disk.
+   */
+  private boolean isAnnouncement(BlockDevice device) throws IOException {
+    return MemberMetadata.read(device).superblock()
+            instanceof SuperblockReadResult.Valid(Superblock s)
+        && SuperblockWriter.isAnnouncement(s)
+        && s.setUuid().equals(uuid);
+  }
+
+  /**
+   * Writes the metadata that must be present before the disk joins the array. No other node may
+   * change the array in the meantime, because that node might try to add the same disk.
+   *
+   * @param force whether to accept a disk that contains data
+   */
+  public DiskBeingAdded prepare(BlockDevice device, boolean force) throws IOException {
+    MemberSet set = members.current();
+    checkFree(device, force);
+    Superblock like = set.superblock();
+    long room = checkRoom(device, like.dataOffset());
+    // Erase any older superblock at the end of the disk. Linux would use that superblock, and the
+    // array's data might never overwrite it.
+    if (force) {
+      DiskReuseDetector.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
+    }
+    boolean logged =
+        kind != BitmapKind.CLUSTERED
+            || (BadBlockLogLayout.hasClusteredLog(like)
+                && !BadBlockLogLayout.isTemporary(like, bitmap.header().slots()));
+    Superblock own =
+        like.toBuilder()
+            .without(SuperblockFeature.BAD_BLOCKS)
+            .dataSize(room)
+            .devNumber(freeNumber(set))
+            .deviceUuid(env.randomUuid())
+            .devflags(0)
+            .cntCorrectedRead(0)
+            .recoveryOffset(0)
+            .events(0)
+            .devRoles(ImmutableIntArray.of())
+            .bblogSize(logged ? like.bblogSize() : 0)
+            .bblogOffset(logged ? like.bblogOffset() : 0)
+            .build();
+    Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
+    expected.add(device, member.uuid());
+    // Each node writes its own slot when the disk starts to receive writes.
+    if (cluster.isShared()) {
+      return DiskBeingAdded.show(member, isAnnouncement(device));
+    }
+    writeSlots(member);
+    if (own.bblogSize() > 0) {
+      device.write(
+          (own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES,
+          BadBlockLog.EMPTY.encode(own.bblogShift(), own.bblogSize()),
+          WriteOption.NONE);
+    }
+    device.flush();
+    return DiskBeingAdded.unannounced(member);
+  }
+
+  /** Rejects a disk that is too small or whose sectors are too large. */
+  public void checkRoom(BlockDevice device) throws ArrayException {
+    long _ = checkRoom(device, members.current().superblock().dataOffset());
+  }
+
+  private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
+    int sector = device.blockSizes().minimum();
+    boolean alone = kind != BitmapKind.CLUSTERED;
+    if (!alone) {
+      checkClientsWriteWhole(device, sector);
+    } else if (sector > unit.bytes()) {
+      checkSectorsFit(device, sector);
+    }
+    long size = checksums.neededSectors();
+    long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
+    if (room < size && room > size / 2) {
+      throw ArrayException.failed(
+          ("%s; use a larger disk. Alternatively, shrink the file system first, because"
+                  + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
+                  + " --force")
+              .formatted(
+                  DiskSizeCompatibilityChecker.tooSmall(device, size, dataOffset, room),
+                  name,
+                  (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
+    }
+    int unitBytes = unit.bytes();
+    return DiskSizeCompatibilityChecker.checkCapacity(
+        device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
+  }
+
+  /**
+   * Rejects a disk whose sectors are so large that a client could write only part of a sector. With
+   * a partial sector write, one node could restore old data over another node's change.
+   */
+  private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
+    int block = sectorSize.bytes();
+    if (sector > unit.bytes() && block >= sector) {
+      long step = sector / SectorRange.SECTOR_BYTES;
+      throw ArrayException.failed(
+          ("%s has sectors of %d bytes, and the array ends inside one; use a disk with"
+                  + " smaller sectors. Alternatively, shrink the file system first, because data"
+                  + " beyond the new size is lost, and then run mirrorctl grow %s --size %dK"
+                  + " --force, stop the array and assemble it again")
+              .formatted(
+                  device.name(), sector, name, members.current().sizeSectors() / step * step / 2));
+    }
+    if (sector > block) {
+      throw ArrayException.failed(
+          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --logical-block-size 4096 instead"
+              .formatted(device.name(), sector, block, name));
+    }
+  }
+
+  /**
+   * Verifies that all members can be written in sectors of the given size, which the array uses
+   * once the disk has joined.
+   */
+  private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
+    long step = sector / SectorRange.SECTOR_BYTES;
+    MemberSet set = members.current();
+    if (set.superblock().bitmapOffset() % step != 0) {
+      throw ArrayException.failed(
+          ("%s has sectors of %d bytes, and the array's bitmap begins inside one;"
+                  + " mirrorctl grow %s --bitmap none removes the bitmap, and --bitmap internal"
+                  + " recreates it at an aligned position")
+              .formatted(device.name(), sector, name));
+    }
+    long size = set.sizeSectors();
+    for (MirrorLeg leg : set.legs()) {
+      long room =
+          leg.member().device().sizeBytes() / SectorRange.SECTOR_BYTES
+              - leg.member().superblock().dataOffset();
+      if (!leg.isFaulty() && room < Math.ceilDiv(size, step) * step) {
+        throw ArrayException.failed(
+            ("%s has sectors of %d bytes, and the array ends inside one, as %s does; use a"
+                    + " disk with sectors of %d bytes. Alternatively, shrink the file system first,"
+                    + " because data beyond the new size is lost, and then run mirrorctl grow %s"
+                    + " --size %dK --force")
+                .formatted(
+                    device.name(),
+                    sector,
+                    leg.member(),
+                    unit.bytes(),
+                    name,
+                    size / step * step / 2));
+      }
+    }
+  }
+
+  /**
+   * Prepares a disk that returns with its old superblock.
+   *
+   * @param attached the faulty member that corresponds to the disk, if it is still attached to the
+   *     array
+   * @param byBitmap whether the bitmap covers the writes that the disk has missed
+   */
+  Member returning(CandidateDisk candidate, Member attached, boolean byBitmap) throws IOException {
+    checkRoom(candidate.device(), candidate.superblock().dataOffset());
+    Member found = Member.of(candidate, watch);
+    expected.add(found);
+    MemberSet set = members.current();
+    placeBitmap(found, set);
+    if (set.minus(attached).withNumber(found.devNumber()).isPresent()) {
+      found.superblock(
+          found.superblock().toBuilder()
+              .devNumber(freeNumber(set))
+              .devRoles(ImmutableIntArray.of())
+              .build());
+    }
+    if (byBitmap) {
+      adoptBits(candidate);
+    }
+    // In a shared array, each node writes its own slot when the change is applied.
+    if (!cluster.isShared()) {
+      if (!byBitmap) {
+        markForFullRebuild(candidate);
+      }
+      writeSlots(found);
+      found.device().flush();
+    }
+    return found;
+  }
+
+  /**
+   * Places the disk's bitmap at the same offset as on the other members, even if the disk was
+   * offline when the bitmap was created.
+   */
+  private void placeBitmap(Member found, MemberSet set) throws ArrayException {
+    if (kind == BitmapKind.NONE) {
+      return;
+    }
+    Superblock like = set.superblock();
+    Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
+    SectorRange area = areas.slotArea(own).range();
+    long log = own.superOffset() + own.bblogOffset();
+    boolean overLog =
+        own.bblogSize() > 0 && area.overlaps(SectorRange.ofLength(log, own.bblogSize()));
+    if (area.end() > own.dataOffset() || (overLog && !found.badBlocks().isEmpty())) {
+      throw ArrayException.failed(
+          found.disk()
+              + " has no room for the array's write-intent bitmap; add an empty disk instead,"
+              + " or run zero-superblock on this disk and add it, in which case its old contents"
+              + " are lost");
+    }
+    found.superblock(overLog ? own.toBuilder().bblogSize(0).bblogOffset(0).build() : own);
+  }
+
+  /**
+   * Returns whether the disk can be rebuilt from the bitmap. This requires that the disk was in
+   * sync when it dropped out, and that the bitmap still has a bit for every change since then.
+   *
+   * @param traces the traces that the disk had when it returned
+   */
+  public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
+      throws IOException {
+    Superblock left = candidate.superblock();
+    boolean wasInSync =
+        left.isActive()
+            && left.events() > 0
+            && !left.has(SuperblockFeature.REPLACEMENT)
+            && (!left.has(SuperblockFeature.RECOVERY_OFFSET)
+                || left.has(SuperblockFeature.RECOVERY_BITMAP)
+                || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
+    return wasInSync && areMissedWritesKnown(candidate, traces);
+  }
+
+  /** Returns the sector at which the interrupted full rebuild of a returning disk can resume. */
+  long resumeOffset(CandidateDisk candidate, RollbackDetection traces) throws IOException {
+    long checkpoint = checkpoint(candidate.superblock());
+    return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
+  }
+
+  /** Returns how far a full rebuild had progressed according to a superblock, or 0. */
+  public static long checkpoint(Superblock own) {
+    return own.isActive()
+            && AssemblyPlan.activeState(own) instanceof MemberState.Recovering state
+            && !state.replacement()
+        ? state.recoveryOffset()
+        : 0;
+  }
+
+  private boolean areMissedWritesKnown(CandidateDisk candidate, RollbackDetection traces)
+      throws IOException {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
+    boolean own =
+        !headers.isEmpty()
+            && headers.getFirst() instanceof BitmapHeaderReadResult.Valid valid
+            && valid.header().geometry().equals(bitmap.geometry());
+    return kind != BitmapKind.NONE
+        && own
+        && candidate.superblock().size() == members.current().sizeSectors()
+        && candidate.superblock().events() >= eventsCleared()
+        && traces
+            .isCoveredNow( // The returning disk may be an older snapshot of the disk that dropped
+                // out.
+                candidate,
+                CandidateDisk.read(members.current().inSync().getFirst().member().device()));
+  }
+
+  /** Returns the highest event count at which any node has cleared a bit. */
+  private long eventsCleared() throws IOException {
+    long own = bitmap.header().eventsCleared();
+    return cluster.isShared() ? Math.max(own, storage.eventsClearedByOthers()) : own;
+  }
+
+  /**
+   * Records in the disk's superblock that the disk needs a full rebuild. Call this before the
+   * disk's bitmap slots are written, because afterwards the slots no longer reveal that the disk is
+   * an older snapshot. If the re-add does not complete, only the superblock then shows that a full
+   * rebuild is needed.
+   */
+  static void markForFullRebuild(CandidateDisk candidate) throws IOException {
+    Superblock.Builder own =
+        candidate.superblock().toBuilder().without(SuperblockFeature.RECOVERY_BITMAP);
+    SuperblockWriter.store(
+        candidate.device(), own.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(0).build());
+  }
+
+  /**
+   * Merges the disk's bits into the bitmap, so that the rebuild also copies the writes that were in
+   * flight when the disk dropped out.
+   */
+  private void adoptBits(CandidateDisk candidate) throws IOException {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
+    try {
+      for (int slot = 0; slot < headers.size(); slot++) {
+        if (headers.get(slot) instanceof BitmapHeaderReadResult.Valid) {
+          BitmapSlotStorage.loadSlot(candidate, slot, bitmap, true);
+        }
+      }
+      bitmap.rewriteAll();
+    } finally {
+      syncGate.wake(); // The chunks need a resync even if the re-add does not complete.
+    }
+  }
+
+  /**
+   * Writes empty bitmap slots to the disk. This node's own slot is written later, before the member
+   * is activated.
+   */
+  private void writeSlots(Member member) throws IOException {
+    if (kind == BitmapKind.NONE) {
+      return;
+    }
+    BitmapHeader header = bitmap.header();
+    int slots = kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
+    BitmapArea area = BitmapSlotStorage.area(member.superblock(), bitmap.geometry(), slots);
+    BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
+    BitmapSlotInitializer.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
+  }
+
+  /**
+   * Verifies that the incoming disk still fits the array. Assigns a new device number if another
+   * disk has taken the incoming disk's number in the meantime.
+   *
+   * @param set the current set of members, which no other node may change during the call
+   */
+  public Member fit(DiskBeingAdded announced, MemberSet set) throws IOException {
+    Member member = announced.member();
+    long _ = checkRoom(member.device(), member.superblock().dataOffset());
+    if (set.sizeSectors() != member.superblock().size()) {
+      throw ArrayException.failed("the size of the array has changed in the meantime; try again");
+    }
+    announced.check();
+    if (set.withNumber(member.devNumber()).isPresent()) {
+      announced.number(freeNumber(set));
+    }
+    return member;
+  }
+
+  /**
+   * Returns a device number that no member uses. The number of an absent member that may return is
+   * reused only if no other number is free.
+   */
+  private static int freeNumber(MemberSet set) {
+    Superblock any = set.superblock();
+    int lowest = -1;
+    for (int number = 0; number < Superblock.MAX_DEV; number++) {
+      if (set.withNumber(number).isEmpty()) {
+        if (any.roleOf(number) == Superblock.ROLE_SPARE) {
+          return number;
+        }
+        lowest = lowest < 0 ? number : lowest;
+      }
+    }
+    return lowest;
+  }
+}

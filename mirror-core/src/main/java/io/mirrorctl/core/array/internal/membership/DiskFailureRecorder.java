@@ -1,0 +1,117 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.DiskFailureRecordStore;
+import io.mirrorctl.core.readd.DiskId;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Instant;
+import java.time.InstantSource;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.function.UnaryOperator;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A journal that writes the disk failures observed by this node to the array's {@link
+ * DiskFailureRecordStore}. Reports are queued until they are stored, so an unavailable store never
+ * prevents a member from being failed.
+ *
+ * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
+ */
+public final class DiskFailureRecorder {
+  private static final System.Logger LOG = System.getLogger(DiskFailureRecorder.class.getName());
+
+  /** The maximum number of queued reports while the array has no store. */
+  private static final int MAX_PENDING = 256;
+
+  private record Report(DiskId disk, DiskFailure failure, Instant time) {}
+
+  private final InstantSource clock;
+  private final Queue<Report> pending = new ConcurrentLinkedQueue<>();
+  private volatile @Nullable DiskFailureRecordStore store;
+
+  DiskFailureRecorder(InstantSource clock) {
+    this.clock = clock;
+  }
+
+  public void open(DiskFailureRecordStore opened) {
+    store = opened;
+  }
+
+  public boolean isOpen() {
+    return store != null;
+  }
+
+  /** Queues a report without blocking. */
+  public void report(DiskId disk, DiskFailure failure) {
+    if (isOpen() || pending.size() < MAX_PENDING) {
+      pending.add(new Report(disk, failure, clock.instant()));
+    }
+  }
+
+  /** Queues a report for each member that a membership change fails. */
+  public void reportFailures(MemberSet before, MemberSet after) {
+    for (MirrorLeg leg : before.notFaulty()) {
+      Member member = leg.member();
+      if (after.find(member).filter(MirrorLeg::isFaulty).isPresent()) {
+        reportFailure(member, before.events(), after.events());
+      }
+    }
+  }
+
+  /**
+   * Queues a report for a member that is failed between the given event counts. The member's own
+   * event count can be far lower, because a takeover advances the count without writing to a member
+   * that is about to be failed.
+   */
+  public void reportFailure(Member member, long before, long after) {
+    long lastWritten = Math.min(before, member.superblock().events());
+    report(member.id(), new DiskFailure(member.failureCause(), lastWritten, after));
+  }
+
+  /** Stores the queued reports, or keeps them for the next update if that fails. */
+  public void flush() {
+    if (pending.isEmpty()) {
+      return;
+    }
+    try {
+      var _ = read();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "cannot record why a disk failed: {0}", e.getMessage());
+    }
+  }
+
+  /** Stores the queued reports and returns the record. */
+  public DiskFailureRecord read() throws IOException {
+    return update(record -> record);
+  }
+
+  /**
+   * Stores the queued reports together with a change to the record. Returns an empty record if
+   * there is no store.
+   */
+  @CanIgnoreReturnValue
+  public DiskFailureRecord update(UnaryOperator<DiskFailureRecord> change) throws IOException {
+    DiskFailureRecordStore target = store;
+    if (target == null) {
+      return DiskFailureRecord.EMPTY;
+    }
+    List<Report> reports = List.copyOf(pending);
+    DiskFailureRecord result =
+        target.update(stored -> {
+          DiskFailureRecord record = stored;
+          for (Report report : reports) {
+            record = record.failed(report.disk(), report.failure(), report.time());
+          }
+          return change.apply(record);
+        });
+    pending.removeAll(reports);
+    return result;
+  }
+}

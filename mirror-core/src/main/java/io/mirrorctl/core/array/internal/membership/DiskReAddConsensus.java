@@ -1,0 +1,92 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import java.io.IOException;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.UnaryOperator;
+
+/**
+ * The agreement of all nodes of an array to an automatic re-add, stored in the {@link
+ * DiskFailureRecord}. A node registers in the record if it has automatic re-add enabled. The node
+ * also marks itself as ready for each disk that it has been able to reach for long enough.
+ *
+ * <p>A node of an earlier release never registers, and thereby suspends automatic re-adds. The
+ * suspension is necessary because such a node does not record an operator's {@code fail} command.
+ */
+public final class DiskReAddConsensus {
+  private final ClusterPort cluster;
+  private final DiskFailureRecorder journal;
+  private volatile Set<Long> enabledNodes = Set.of();
+
+  DiskReAddConsensus(ClusterPort cluster, DiskFailureRecorder journal) {
+    this.cluster = cluster;
+    this.journal = journal;
+  }
+
+  /** Registers this node if necessary, and learns which other nodes have registered. */
+  public void register() throws IOException {
+    if (cluster.isShared() && !(enabledNodes.contains(self()) && allEnabled())) {
+      enabledNodes =
+          journal
+              .update(record ->
+                  record.enabledNodes().contains(self())
+                      ? record
+                      : record.withEnabledNodes(withSelf(record.enabledNodes(), true)))
+              .enabledNodes();
+    }
+  }
+
+  /** Returns whether all other nodes are known to have registered. Does not block. */
+  public boolean allEnabled() {
+    return enabledNodes.containsAll(otherNodes());
+  }
+
+  /** Records whether this node is ready for a disk, and returns the updated entry. */
+  public DiskFailureHistory setReady(DiskFailureHistory seen, boolean ready) throws IOException {
+    if (!cluster.isShared() || seen.readyNodes().contains(self()) == ready) {
+      return seen;
+    }
+    UnaryOperator<DiskFailureHistory> change =
+        entry -> entry.withReadyNodes(withSelf(entry.readyNodes(), ready));
+    return journal.update(record -> record.update(seen, change)).current(seen).orElse(seen);
+  }
+
+  /** Returns whether all other nodes are ready to re-add a disk. */
+  public boolean allReady(DiskFailureHistory history) {
+    return history.readyNodes().containsAll(otherNodes());
+  }
+
+  /**
+   * Returns whether this node performs the re-add. The node with the lowest slot number performs
+   * it.
+   */
+  public boolean isInitiator() {
+    return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());
+  }
+
+  /**
+   * Returns the stored set of nodes with this node added or removed. Nodes that no longer use the
+   * array are dropped.
+   */
+  private Set<Long> withSelf(Set<Long> stored, boolean included) {
+    Set<Long> nodes = new TreeSet<>(stored);
+    nodes.retainAll(otherNodes());
+    if (included) {
+      nodes.add(self());
+    }
+    return nodes;
+  }
+
+  private long self() {
+    return cluster.incarnation(cluster.slot()).orElse(-1);
+  }
+
+  private List<Long> otherNodes() {
+    return cluster.otherSlots().stream()
+        .flatMap(slot -> cluster.incarnation(slot).stream().boxed())
+        .toList();
+  }
+}

@@ -1,0 +1,207 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Invariant;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * A barrier that suspends member I/O, so that the set of members can change while no I/O is in
+ * flight (docs/protocols/array.md, A change of members). Each request takes a permit, called a
+ * pass, before it accesses the members.
+ *
+ * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A request must return its
+ * pass before waiting for anything other than the members that it accesses.
+ *
+ * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each
+ * for its own reason. I/O resumes when all of those callers have called {@link #resume}.
+ */
+public final class MemberIoQuiesceGate {
+  private final Ticker ticker;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition open = lock.newCondition();
+  private final Condition drained = lock.newCondition();
+  private int passes;
+  private int holds;
+
+  /** The time at which the current suspension of I/O began. */
+  private long heldSince;
+
+  /** The number of threads that are waiting for I/O to resume. */
+  private int waiting;
+
+  /** The reason why I/O is permanently refused, or null while the gate is not closed. */
+  private volatile String closed;
+
+  public MemberIoQuiesceGate(Ticker ticker) {
+    this.ticker = ticker;
+  }
+
+  /** Admits a request to member I/O, and waits first if I/O is suspended. */
+  public void enter() throws IOException {
+    lock.lock();
+    try {
+      if (holds > 0) {
+        awaitOpen();
+      }
+      checkOpen();
+      passes++;
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while waiting for paused I/O to resume");
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Admits a request to member I/O if that is possible without waiting, and returns whether the
+   * request was admitted.
+   */
+  public boolean tryEnter() {
+    lock.lock();
+    try {
+      if (holds > 0 || closed != null) {
+        return false;
+      }
+      passes++;
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Waits until I/O is no longer suspended. The caller must hold the lock. */
+  private void awaitOpen() throws InterruptedException {
+    waiting++;
+    try {
+      while (holds > 0 && closed == null) {
+        open.await();
+      }
+    } finally {
+      waiting--;
+    }
+  }
+
+  /** Returns whether the gate is closed permanently. */
+  public boolean isClosed() {
+    return closed != null;
+  }
+
+  /** Throws if the gate was closed. */
+  public void checkOpen() throws DeviceException {
+    String reason = closed;
+    if (reason != null) {
+      throw new DeviceException(IoFailure.CLOSED, reason);
+    }
+  }
+
+  public void exit() {
+    lock.lock();
+    try {
+      Invariant.check(passes > 0, "a pass was returned twice");
+      if (--passes == 0) {
+        drained.signalAll();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Suspends member I/O, and returns when all requests in flight have completed. */
+  public void hold() {
+    lock.lock();
+    try {
+      if (holds++ == 0) {
+        heldSince = ticker.read();
+      }
+      awaitDrained();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns whether I/O is suspended, including while a suspension is still waiting for requests to
+   * complete.
+   */
+  boolean isHeld() {
+    lock.lock();
+    try {
+      return holds > 0;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Waits until all admitted requests have completed. The gate must be suspended or closed. */
+  public void awaitDrained() {
+    lock.lock();
+    try {
+      while (passes > 0) {
+        drained.awaitUninterruptibly();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  public void resume() {
+    lock.lock();
+    try {
+      Invariant.check(holds > 0, "the gate was released twice");
+      holds--;
+      open.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns the duration of the current I/O suspension and the number of affected requests, or
+   * empty if I/O is not suspended.
+   */
+  public Optional<ArrayWait> held() {
+    lock.lock();
+    try {
+      return holds == 0 || closed != null
+          ? Optional.empty()
+          : Optional.of(
+              new ArrayWait.Held(
+                  waiting, passes, TimeUnit.NANOSECONDS.toMillis(ticker.read() - heldSince)));
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Makes {@link #enter} fail with the given reason from now on, unless the gate is already closed.
+   * Returns immediately.
+   */
+  public void fail(String reason) {
+    lock.lock();
+    try {
+      if (closed == null) {
+        closed = reason;
+      }
+      open.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Makes {@link #enter} fail from now on, and returns when all admitted requests have completed.
+   */
+  public void close() {
+    fail("the array is stopped");
+    awaitDrained();
+  }
+}

@@ -1,0 +1,622 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.common.util.concurrent.MoreExecutors;
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.RefusedByPeerException;
+import io.mirrorctl.core.array.internal.member.BadBlockAwareWrite.BadSectors;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Losses;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
+import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict.Doubt;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import java.io.IOException;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
+import java.util.function.Supplier;
+
+/**
+ * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2,
+ * invariants I5 and I11).
+ *
+ * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
+ * it.
+ *
+ * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no
+ * more requests. No write is acknowledged until a change of members has recorded the failure in the
+ * superblocks. {@link MemberFailureRecorder} requests that change. The last in-sync member is never
+ * condemned. {@link UnresponsiveDiskPolicy} decides about disks that are merely unresponsive.
+ *
+ * <p>Threading: safe to call from any thread. A caller that has entered the {@link
+ * MemberIoQuiesceGate} must not call a method that waits.
+ */
+public final class MemberSetManager {
+  /**
+   * A member set that is being written to the superblocks, and the member failures that it records.
+   */
+  record Proposal(MemberSet set, Losses losses) {}
+
+  /**
+   * A change to the member set. The step receives a set in which the pending member failures are
+   * already applied.
+   */
+  @FunctionalInterface
+  public interface Step {
+    MemberSet apply(MemberSet set) throws IOException;
+
+    /** Returns the numbers of the members that this step fails even though they may be healthy. */
+    default Set<Integer> failing() {
+      return Set.of();
+    }
+  }
+
+  private final MemberIoQuiesceGate gate;
+  private final ClusterPort cluster;
+  private final MemberSetCommitter commits;
+  private final SpareAssigner vacant;
+  private final MemberFailureRecorder recorder;
+  private final Executor changes;
+  private final ReentrantLock lock = new ReentrantLock();
+
+  /**
+   * The members whose failure is not recorded yet. Guarded by the lock, which also prevents the
+   * member set from changing.
+   */
+  private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
+
+  private volatile MemberSet current;
+
+  /** The set whose superblocks are being written, or null. Guarded by the lock. */
+  private MemberSet proposed;
+
+  private final AtomicLong losses = new AtomicLong();
+
+  /**
+   * Whether a write has failed to reach every member since the last change of members. Set only by
+   * requests that have entered the {@link MemberIoQuiesceGate}.
+   */
+  private volatile boolean missed;
+
+  private final DiskFailureRecorder failures;
+  private final DiskReAddConsensus agreement;
+
+  /**
+   * Creates the holder with its initial set.
+   *
+   * @param fillsRoles whether spares take vacant roles
+   */
+  public MemberSetManager(
+      MemberSet first, MemberIoQuiesceGate gate, ClusterPort cluster, boolean fillsRoles, Env env) {
+    this.current = first;
+    this.failures = new DiskFailureRecorder(env.wallClock());
+    this.agreement = new DiskReAddConsensus(cluster, failures);
+    this.gate = gate;
+    this.cluster = cluster;
+    this.commits = new MemberSetCommitter(this, gate, cluster);
+    this.changes = MoreExecutors.newSequentialExecutor(env.io());
+    this.vacant = new SpareAssigner(this, changes, fillsRoles, cluster.isShared());
+    this.recorder =
+        new MemberFailureRecorder(
+            lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
+  }
+
+  public DiskReAddConsensus agreement() {
+    return agreement;
+  }
+
+  public DiskFailureRecorder failures() {
+    return failures;
+  }
+
+  public MemberSet current() {
+    return current;
+  }
+
+  /** Returns whether a member has failed and not all nodes have applied that failure yet. */
+  public boolean isUnsettled() {
+    return recorder.isUnsettled();
+  }
+
+  /**
+   * Evaluates a query under the lock, so that no member can be failed and no member set can be
+   * proposed or activated in the meantime.
+   */
+  <T> T locked(Supplier<T> question) {
+    lock.lock();
+    try {
+      return question.get();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void update(Runnable change) {
+    lock.lock();
+    try {
+      change.run();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns whether the member has failed and receives no more requests, although its failure is
+   * not recorded yet.
+   */
+  public boolean isCondemned(Member member) {
+    return isUnsettled() && locked(() -> condemned.isOut(member));
+  }
+
+  /** Returns the in-sync members that have no pending failure. */
+  public List<MirrorLeg> readable() {
+    return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
+  }
+
+  /**
+   * Returns the member with its role and state, if the member is in sync and has no pending
+   * failure.
+   */
+  public Optional<MirrorLeg> readable(Member member) {
+    return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
+  }
+
+  /**
+   * Stops using a member. If this method returns true, a change of members that records the failure
+   * has been requested.
+   *
+   * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
+   * @return false if the member is the last in-sync member, which remains in use
+   */
+  boolean condemn(Member member, MemberState next) {
+    return condemn(member, next, BadBlockLog.EMPTY, DiskFailureCause.DISK_ERROR);
+  }
+
+  /**
+   * Stops using the member on which a request failed. A member that logs its bad blocks may instead
+   * stay in use, with only the failed blocks marked as bad.
+   */
+  public boolean condemn(ParallelMemberIo.Failure failure) {
+    lock.lock();
+    try {
+      Member member = failure.leg().member();
+      // The member may have started a new rebuild since it failed.
+      MirrorLeg now = current.find(member).orElse(failure.leg());
+      BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
+      return condemn(
+          member,
+          Verdict.stateAfter(new ParallelMemberIo.Failure(now, failure.cause())),
+          bad,
+          causeOf(failure));
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Classifies a failure. The error alone can be misleading for a local disk. An unplugged device
+   * reports the same error as a bad sector, and a truncated file is reported as gone although it
+   * has lost data.
+   */
+  private static DiskFailureCause causeOf(ParallelMemberIo.Failure failure) {
+    Member member = failure.leg().member();
+    if (member.isUnplugged()) {
+      return DiskFailureCause.UNREACHABLE;
+    }
+    boolean truncated = !member.device().isRemote() && member.device().trouble().isPresent();
+    return truncated ? DiskFailureCause.DISK_ERROR : DiskFailureCause.of(failure.cause());
+  }
+
+  /**
+   * Records that a member that is being rebuilt does not receive the given sectors of the array,
+   * because no member holds them.
+   */
+  public void lacks(Member member, BadBlockLog sectors) {
+    var next =
+        new MemberState.Faulty(
+            "its bad-block log has no room for the sectors that no member holds");
+    boolean _ = condemn(member, next, sectors, DiskFailureCause.SOURCE_ERRORS);
+  }
+
+  private boolean condemn(
+      Member member, MemberState next, BadBlockLog bad, DiskFailureCause cause) {
+    Doubt doubt = cluster.checksPaths() ? Doubt.UNKNOWN : Doubt.NONE;
+    return condemn(member, new Verdict(next, bad, false, doubt), cause);
+  }
+
+  /** Stops using a member that does not respond; see {@link #condemn(Member, MemberState)}. */
+  boolean condemn(Member member, Verdict verdict) {
+    return condemn(member, verdict, DiskFailureCause.UNREACHABLE);
+  }
+
+  private boolean condemn(Member member, Verdict verdict, DiskFailureCause cause) {
+    lock.lock();
+    try {
+      MirrorLeg leg = current.find(member).orElse(null);
+      if (leg == null || leg.isFaulty() || condemned.isOut(member)) {
+        return true;
+      }
+      if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) {
+        cluster.allFailed();
+        return false;
+      }
+      member.failed(member.device().isDismissed() ? DiskFailureCause.OPERATOR : cause);
+      condemned.add(member, verdict);
+      condemned.abandonRequests();
+      recorder.unsettle();
+      recorder.request();
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Returns whether no other in-sync member of the current set may be used. The caller must hold
+   * the lock.
+   */
+  boolean isLast(Member member) {
+    return !condemned.othersRemain(current, member);
+  }
+
+  /**
+   * Returns whether no other in-sync member of the proposed set, if there is one, may be used. The
+   * caller must hold the lock.
+   */
+  boolean isProposedAsLast(Member member) {
+    return !condemned.othersRemain(proposed, member);
+  }
+
+  /**
+   * Returns whether the superblocks of another set are being written. The caller must hold the
+   * lock.
+   */
+  boolean isProposing() {
+    return proposed != null;
+  }
+
+  /** Returns the member failures that have not been recorded yet, if there are any. */
+  public Optional<ArrayWait> unrecorded() {
+    return locked(() ->
+        condemned.isEmpty()
+            ? Optional.empty()
+            : Optional.of(new ArrayWait.Unrecorded(condemned.disks(), recorder.unsettledMillis())));
+  }
+
+  /**
+   * Returns how many times members have lost acknowledged writes or have missed writes. The count
+   * increases before the member set changes.
+   */
+  public long losses() {
+    return losses.get();
+  }
+
+  /**
+   * Records that a write has not reached every member to which it was sent. A member that is being
+   * rebuilt may then lack the write in a range that has already been copied. The caller must have
+   * entered the {@link MemberIoQuiesceGate}, so that no change of members can intervene.
+   */
+  public void missed() {
+    missed = true;
+  }
+
+  /**
+   * Returns whether a write has failed to reach every member since the last change. I/O must be
+   * suspended.
+   */
+  public boolean hasMissed() {
+    return missed;
+  }
+
+  /** Waits until all member failures are recorded. Throws if the failures cannot be recorded. */
+  public void awaitSettled() throws IOException {
+    recorder.await();
+  }
+
+  private void recordLosses() throws IOException {
+    transact(set -> set, () -> locked(condemned::isEmpty));
+  }
+
+  /**
+   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Until the
+   * logs are updated, a power failure would lose the repairing write.
+   */
+  public void recordRepairedSectors() throws IOException {
+    if (current.hasRepairedSectors()) {
+      var _ = change(set -> set);
+    }
+  }
+
+  /**
+   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no
+   * room to split one range into two is left unchanged.
+   *
+   * @param held the array sectors that each member stores durably; the caller must hold the range
+   *     lock for these sectors
+   */
+  public void unlog(Map<Member, BadBlockLog> held) throws IOException {
+    Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
+    good.entrySet().removeIf(entry -> !entry.getKey().canUnlog(entry.getValue()));
+    if (good.isEmpty()) {
+      return;
+    }
+    good.forEach((member, sectors) -> member.badBlocks().repaired(member.onDevice(sectors)));
+    try {
+      var _ = change(set -> set);
+    } finally {
+      good.forEach(
+          (member, sectors) -> member.badBlocks().forgetRepaired(member.onDevice(sectors)));
+    }
+  }
+
+  /**
+   * Makes one change of members, and returns when the change is durable and active. The caller must
+   * not have entered the {@link MemberIoQuiesceGate}.
+   */
+  public MemberSet change(Step step) throws IOException {
+    return change(step, () -> false);
+  }
+
+  /**
+   * Makes one change of members, unless there is nothing to do.
+   *
+   * @param isDone returns true if the change is unnecessary; evaluated while no other node can
+   *     change the member set
+   */
+  public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
+    return inSequence(() -> transact(step, isDone));
+  }
+
+  /**
+   * Waits for the changes of members that are in progress on any node, and returns the resulting
+   * member set.
+   */
+  public MemberSet awaitChanges() throws IOException {
+    return inSequence(() -> {
+      cluster.exclusively(() -> {});
+      return current;
+    });
+  }
+
+  private MemberSet inSequence(Callable<MemberSet> work) throws IOException {
+    FutureTask<MemberSet> task = new FutureTask<>(work);
+    changes.execute(task);
+    try {
+      return Uninterruptibles.getUninterruptibly(task);
+    } catch (ExecutionException e) {
+      switch (e.getCause()) {
+        case ArrayException known -> throw known;
+        case RefusedByPeerException refused -> throw refused;
+        case IOException io ->
+            throw new DeviceException(DeviceException.kindOf(io), io.getMessage(), io);
+        case Error error -> throw error;
+        case RuntimeException bug -> throw bug;
+        default -> throw new IllegalStateException(e.getCause());
+      }
+    }
+  }
+
+  /** Makes one change of members. Must be called on the thread that runs the changes. */
+  MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
+    MemberSet made = commits.make(step, isDone);
+    vacant.requestFilling();
+    return made;
+  }
+
+  /** Returns the handler for the roles that no member fills. */
+  public SpareAssigner vacant() {
+    return vacant;
+  }
+
+  /** Returns the component that writes the member set and adopts the changes of other nodes. */
+  public MemberSetCommitter commits() {
+    return commits;
+  }
+
+  /**
+   * Resumes I/O after a change of members has completed on all nodes. A write that a removed member
+   * lacks must not be acknowledged earlier, because other nodes could still have continued with
+   * that member.
+   */
+  public void resume() {
+    // Update the in-memory superblocks to match those written by the node that made the change.
+    for (MirrorLeg leg : current.inSync()) {
+      leg.member().superblock(leg.member().superblock().settled());
+    }
+    update(() -> {
+      current.notFaulty().stream()
+          .map(MirrorLeg::member)
+          .filter(member -> !condemned.contains(member))
+          .forEach(Member::clearFailureCause);
+      recorder.changeEnded(!condemned.isEmpty());
+    });
+    gate.resume();
+  }
+
+  /**
+   * Proposes the next member set. Until the proposal is dropped, the last in-sync member of the
+   * proposed set cannot be failed.
+   */
+  Proposal propose(Step step, long events) throws IOException {
+    lock.lock();
+    try {
+      condemned.evaluate(current);
+      Losses recorded = condemned.losses();
+      losses.addAndGet(recorded.incomplete().size() + (missed ? 1 : 0));
+      missed = false;
+      MemberSet next = step.apply(recorded.appliedTo(current));
+      recorded.logBadBlocks(next);
+      proposed = vacant.filledIn(next).withEvents(events);
+      return new Proposal(proposed, recorded);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Activates a set that the superblocks of the members now record.
+   *
+   * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
+   *     the set is not activated
+   */
+  List<ParallelMemberIo.Failure> use(MemberSet next) {
+    lock.lock();
+    try {
+      if (next.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
+        var silent = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
+        return next.inSync().stream()
+            .map(leg -> new ParallelMemberIo.Failure(leg, silent))
+            .toList();
+      }
+      current = next;
+      return List.of();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Clears the proposed member set after it has been activated or abandoned. */
+  void dropProposal() {
+    update(() -> proposed = null);
+  }
+
+  /** Removes the member failures that the superblocks now record. */
+  void recorded(Losses recorded) {
+    update(() -> condemned.remove(recorded));
+  }
+
+  /**
+   * Adopts a member set from another node, and returns the members of that set that have a pending
+   * failure on this node.
+   */
+  List<MirrorLeg> follow(MemberSet next) {
+    List<MirrorLeg> spared;
+    lock.lock();
+    try {
+      spared = next.receiving().stream().filter(leg -> isCondemned(leg.member())).toList();
+      current = next;
+      condemned.removeRecorded(next);
+    } finally {
+      lock.unlock();
+    }
+    losses.incrementAndGet();
+    missed = false;
+    return spared;
+  }
+
+  /** Returns the numbers of the members that have a pending failure and will not stay in sync. */
+  Set<Integer> condemnedNumbers() {
+    return numbers(verdict -> !verdict.stays());
+  }
+
+  /**
+   * Returns the numbers of the members that have a confirmed pending failure and will not stay in
+   * sync. Members that may be healthy on other nodes are excluded.
+   */
+  public Set<Integer> confirmedNumbers() {
+    return numbers(Verdict::isFinal);
+  }
+
+  /**
+   * Returns the numbers of the members that have failed on this node and may be healthy on other
+   * nodes.
+   */
+  Set<Integer> suspects() {
+    return numbers(Verdict::isSuspect);
+  }
+
+  /**
+   * Returns whether a member that is suspect only because it was unresponsive has now completed all
+   * its requests. This may take several seconds.
+   */
+  public boolean isBack(int number) {
+    return locked(() -> condemned.silent(number))
+        .filter(member -> member.device().hasAnswered())
+        .isPresent();
+  }
+
+  /** Confirms the failure of these members, and abandons the requests to them. */
+  void confirm(Set<Integer> numbers) {
+    update(() -> {
+      condemned.confirm(numbers);
+      condemned.abandonRequests();
+    });
+  }
+
+  /** Returns the member failures that the next change of members has to record. */
+  Losses unrecordedLosses() {
+    return locked(condemned::losses);
+  }
+
+  private Set<Integer> numbers(Predicate<Verdict> wanted) {
+    return locked(() -> condemned.numbers(wanted));
+  }
+
+  /**
+   * Reports that no in-sync member could execute a request, which may indicate a fault on this
+   * node.
+   */
+  public void allFailed() {
+    cluster.allFailed();
+  }
+
+  /**
+   * Stops using the members that another node is failing. The other node records these failures.
+   */
+  public void condemnNumbers(Set<Integer> numbers) {
+    update(() -> {
+      condemned.addElsewhere(current, numbers);
+      condemned.abandonRequests();
+      if (!condemned.isEmpty()) {
+        recorder.unsettle();
+      }
+    });
+  }
+
+  /**
+   * Requests a change of members on this node for any failures that another node's change has left
+   * unrecorded.
+   */
+  public void settleLeftOver() {
+    update(recorder::request);
+    vacant.requestFilling();
+  }
+
+  /**
+   * Stops using a member like {@link #condemn}. If the member already had a pending failure that
+   * would have kept it in the array, it becomes faulty instead.
+   */
+  boolean condemnAgain(ParallelMemberIo.Failure failure) {
+    Member member = failure.leg().member();
+    lock.lock();
+    try {
+      if (isCondemned(member)) {
+        member.failed(causeOf(failure));
+        condemned.add(member, Verdict.of(new MemberState.Faulty(failure.cause().getMessage())));
+        return true;
+      }
+      return condemn(failure);
+    } finally {
+      lock.unlock();
+    }
+  }
+}

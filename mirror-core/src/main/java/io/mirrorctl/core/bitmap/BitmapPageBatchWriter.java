@@ -1,0 +1,400 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Invariant;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.List;
+import java.util.OptionalLong;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/**
+ * Writes dirty bitmap pages to the members, one batch at a time.
+ *
+ * <p>While a batch is being written, pages accumulate for the next batch. Any number of threads
+ * that need pages on stable storage therefore share one write and one flush, and an older image of
+ * a page never overwrites a newer image.
+ *
+ * <p>Threading: the caller of any method must hold the bitmap's lock exactly once, and {@link
+ * #await} releases the lock while it waits. Batches are written on a separate thread, without the
+ * lock, so a batch runs to completion even if a waiting thread is interrupted.
+ *
+ * <p>Failure: the pages of a failed batch stay dirty, and are written with the next batch that has
+ * a waiter. A waiter sees only the failure of a batch that began after its wait began.
+ */
+final class BitmapPageBatchWriter {
+  /**
+   * The maximum number of pages in a batch. These 4 MiB hold the bits for 32 TiB in chunks of 1
+   * MiB.
+   */
+  private static final int MAX_PAGES_PER_BATCH = 1024;
+
+  /** The source of the pages' contents. Its methods are called with the bitmap's lock held. */
+  interface Source {
+    /** Fills the buffer, from 0 to its capacity, with the current contents of the page. */
+    void encode(int page, ByteBuffer into);
+
+    /** Called when the image that {@link #encode} produced is durable on all members. */
+    void pageWritten(int page, ByteBuffer image);
+  }
+
+  private final ReentrantLock lock;
+  private final Condition batchEnded;
+  private final BitmapStorage storage;
+  private final Env env;
+  private final Source source;
+  private final BitmapWaitQueue firstWrites;
+  private final PageBuffers buffers = new PageBuffers();
+  private final BitSet wanted = new BitSet();
+
+  /** For each page of the slot, the number of the batch that last wrote it. */
+  private long[] writtenInBatch;
+
+  /** The number of batches begun so far, which is also the number of the newest batch. */
+  private long begun;
+
+  /** The number of pages that have been written durably. */
+  private long written;
+
+  /** The time at which the newest batch began or was about to begin. */
+  private long begunAt;
+
+  /** Whether a thread is writing batches or is about to. */
+  private boolean running;
+
+  /**
+   * The number of threads in {@link #await}. Without a waiter, another batch begins only if it was
+   * requested.
+   */
+  private int waiting;
+
+  /** Whether a batch should begin even if it has no waiter. */
+  private boolean requested;
+
+  /**
+   * The number of the newest failed batch, or 0 if no batch has failed. {@link #failure} holds the
+   * cause.
+   */
+  private long failedBatch;
+
+  private Throwable failure;
+
+  BitmapPageBatchWriter(
+      ReentrantLock lock, int pages, BitmapStorage storage, Env env, Source source) {
+    this.lock = lock;
+    this.writtenInBatch = new long[pages];
+    this.batchEnded = lock.newCondition();
+    this.storage = storage;
+    this.env = env;
+    this.source = source;
+    this.firstWrites = new BitmapWaitQueue(env);
+  }
+
+  /** Schedules a page for the next batch. */
+  void schedule(int page) {
+    wanted.set(page, page < writtenInBatch.length);
+  }
+
+  /** Returns the number of pages written so far. */
+  long written() {
+    return written;
+  }
+
+  /**
+   * Returns the number of threads in {@link #await} plus the number of waiting asynchronous writes.
+   */
+  int waiting() {
+    return waiting + firstWrites.size();
+  }
+
+  /**
+   * Returns for how many milliseconds the current batch has been in flight, or empty if there is
+   * none.
+   */
+  OptionalLong inFlightMillis() {
+    return running
+        ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - begunAt))
+        : OptionalLong.empty();
+  }
+
+  /** Returns the pages that the next batch would write. */
+  BitSet wanted() {
+    return (BitSet) wanted.clone();
+  }
+
+  /** Changes the number of pages in the slot. Pages beyond the new end are no longer written. */
+  void resize(int pages) {
+    wanted.clear(pages, Math.max(pages, wanted.length()));
+    writtenInBatch = Arrays.copyOf(writtenInBatch, pages);
+    batchEnded.signalAll();
+  }
+
+  /**
+   * Notifies a write when the condition holds, or when pages could not be written. The condition
+   * must become true once the scheduled pages are durable. The pages must be requested separately
+   * with {@link #requestWrite}.
+   */
+  void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
+    firstWrites.add(durable, write);
+  }
+
+  /**
+   * Requests that the scheduled pages be written even though no thread waits for them.
+   *
+   * @return whether the caller must call {@link #startWriter} after releasing the lock
+   */
+  boolean requestWrite() {
+    requested = !wanted.isEmpty();
+    if (running || !requested) {
+      return false;
+    }
+    claim();
+    return true;
+  }
+
+  private void claim() {
+    running = true;
+    begunAt = env.ticker().read();
+  }
+
+  /**
+   * Starts the thread that writes batches, after the writer role has been claimed.
+   *
+   * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
+   */
+  void startWriter() {
+    boolean started = false;
+    try {
+      env.io().execute(this::run);
+      started = true;
+    } finally {
+      if (!started) {
+        abortStart();
+      }
+    }
+  }
+
+  private void abortStart() {
+    lock.lock();
+    try {
+      running = false;
+      firstWrites.failed();
+      batchEnded.signalAll();
+    } finally {
+      lock.unlock();
+    }
+    firstWrites.beginAsync();
+  }
+
+  /** Waits until no batch is in flight. */
+  void awaitEnd() throws InterruptedIOException {
+    try {
+      while (running) {
+        batchEnded.await();
+      }
+    } catch (InterruptedException e) {
+      throw interrupted();
+    }
+  }
+
+  /**
+   * Writes the given pages with their current or later contents, and returns when they are durable.
+   */
+  void write(BitSet pages) throws IOException {
+    pages.stream().forEach(this::schedule);
+    long since = begun;
+    await(() -> pages.stream().allMatch(page -> wasWrittenAfter(since, page)));
+  }
+
+  private boolean wasWrittenAfter(long batch, int page) {
+    return page >= writtenInBatch.length || writtenInBatch[page] > batch;
+  }
+
+  /**
+   * Waits until the condition holds. The condition must become true once the scheduled pages are
+   * durable.
+   *
+   * @throws InterruptedIOException if the thread is interrupted while it waits; its interrupt
+   *     status stays set
+   */
+  void await(BooleanSupplier durable) throws IOException {
+    long since = begun;
+    waiting++;
+    try {
+      while (!durable.getAsBoolean()) {
+        checkNotFailedSince(since);
+        if (running) {
+          batchEnded.await();
+        } else {
+          start();
+        }
+      }
+    } catch (InterruptedException e) {
+      throw interrupted();
+    } finally {
+      waiting--;
+    }
+  }
+
+  private static InterruptedIOException interrupted() {
+    Thread.currentThread().interrupt();
+    return new InterruptedIOException("interrupted while writing the write-intent bitmap");
+  }
+
+  private void checkNotFailedSince(long batch) throws IOException {
+    if (failedBatch > batch) {
+      throw failure instanceof IOException e
+          ? new DeviceException(DeviceException.kindOf(e), describe(e), e)
+          : new IOException(describe(failure), failure);
+    }
+  }
+
+  private static String describe(Throwable failure) {
+    return "the write-intent bitmap could not be written, so the requests waiting for it"
+        + " were not started: "
+        + failure.getMessage();
+  }
+
+  private void start() throws IOException {
+    Invariant.check(
+        !wanted.isEmpty(), "a thread waits for bits, but no page is scheduled to be written");
+    Invariant.check(lock.getHoldCount() == 1, "bitmap lock held %d times", lock.getHoldCount());
+    claim();
+    lock.unlock();
+    try {
+      startWriter();
+    } catch (RejectedExecutionException e) {
+      throw new IOException(
+          "the write-intent bitmap was not written because the node is stopping", e);
+    } finally {
+      lock.lock();
+    }
+  }
+
+  /**
+   * Writes batches, and then starts the data writes that waited for the last batch. In this order,
+   * a disk that blocks those data writes cannot delay a batch.
+   */
+  private void run() {
+    try {
+      writeBatches();
+    } finally {
+      firstWrites.begin();
+    }
+  }
+
+  /** Writes batches until no page is scheduled, there is no waiter, or a batch fails. */
+  private void writeBatches() {
+    boolean more = true;
+    while (more) {
+      List<BitmapPage> batch = new ArrayList<>();
+      Throwable failed = null;
+      try {
+        if (!begin(batch)) {
+          return;
+        }
+        firstWrites.beginAsync();
+        storage.writePages(batch);
+      } catch (IOException | RuntimeException | Error e) {
+        failed = e;
+      }
+      more = end(batch, failed);
+      if (failed instanceof Error bug) {
+        throw bug;
+      }
+    }
+  }
+
+  /**
+   * Fills a batch with the scheduled pages, if there is a waiter or a request for them. If this
+   * method throws, the batch has begun and must be {@linkplain #end ended} as failed, or all
+   * waiters would block forever.
+   */
+  private boolean begin(List<BitmapPage> batch) {
+    lock.lock();
+    try {
+      running = (waiting() > 0 || requested) && !wanted.isEmpty();
+      requested = false;
+      if (!running) {
+        batchEnded.signalAll();
+        return false;
+      }
+      begun++;
+      begunAt = env.ticker().read();
+      int page = wanted.nextSetBit(0);
+      for (; page >= 0 && batch.size() < MAX_PAGES_PER_BATCH; page = wanted.nextSetBit(page + 1)) {
+        ByteBuffer buffer = buffers.page(batch.size());
+        source.encode(page, buffer);
+        batch.add(new BitmapPage(page, buffer.asReadOnlyBuffer()));
+        wanted.clear(page);
+      }
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Records the outcome of a batch, and returns whether to continue with another batch. */
+  private boolean end(List<BitmapPage> batch, Throwable failed) {
+    lock.lock();
+    try {
+      if (failed == null) {
+        written += batch.size();
+        for (int i = 0; i < batch.size(); i++) {
+          int page = batch.get(i).index();
+          if (page < writtenInBatch.length) {
+            source.pageWritten(page, buffers.page(i));
+            writtenInBatch[page] = begun;
+          }
+        }
+        firstWrites.pagesWritten();
+      } else {
+        batch.forEach(page -> schedule(page.index()));
+        failedBatch = begun;
+        failure = failed;
+        firstWrites.failed();
+        running = false;
+      }
+      batchEnded.signalAll();
+      return failed == null;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * A pool of aligned direct buffers of one page each, which are allocated on first use and then
+   * kept.
+   */
+  static final class PageBuffers {
+    private static final int PAGES_PER_ALLOCATION = 8;
+
+    private final List<ByteBuffer> pages = new ArrayList<>();
+
+    ByteBuffer page(int number) {
+      while (number >= pages.size()) {
+        ByteBuffer more = aligned(PAGES_PER_ALLOCATION * BitmapPage.BYTES);
+        for (int at = 0; at < more.capacity(); at += BitmapPage.BYTES) {
+          pages.add(more.slice(at, BitmapPage.BYTES));
+        }
+      }
+      return pages.get(number);
+    }
+
+    /** Allocates a direct buffer whose address is a multiple of the page size. */
+    static ByteBuffer aligned(int bytes) {
+      return ByteBuffer.allocateDirect(bytes + BitmapPage.BYTES)
+          .alignedSlice(BitmapPage.BYTES)
+          .slice(0, bytes);
+    }
+  }
+}

@@ -1,0 +1,184 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.format.BitmapHeader;
+import java.io.IOException;
+import java.util.OptionalLong;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The periodic sweep that clears the bits of chunks that have been idle for a while.
+ *
+ * <p>The counter of an idle chunk is 2. One pass lowers the counter to 1, and a later pass lowers
+ * the counter to 0 and clears the bit. Only a pass lowers a counter to 1. If a counter is 1 both
+ * before and after the members are flushed, the chunk was therefore neither written nor copied in
+ * between. Everything ever written to the chunk is then on stable storage on all members. A counter
+ * can also rise to 1 during the flush, when its bit is set {@linkplain SequentialWritePredictor
+ * ahead of a predicted write}. Clearing such a bit is safe too, because the chunk has not been
+ * written since the bit was clear.
+ *
+ * <p>A pass writes a {@link io.mirrorctl.core.format.RollbackDetectionCounter} to the members if a
+ * write has ended since the previous pass. A pass also writes a trace before clearing bits. A disk
+ * that was reverted to an earlier state therefore either has an older trace, or lacks only the data
+ * written since the last pass.
+ *
+ * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
+ * page of counters at a time.
+ */
+final class IdleBitmapBitCleaner {
+  private final ReentrantLock lock;
+  private final PersistedBitmapSlot slot;
+  private final BitmapChunkCounterTable counters;
+  private final BitmapStorage storage;
+  private final RollbackCounterScheduler trail;
+
+  IdleBitmapBitCleaner(
+      ReentrantLock lock,
+      PersistedBitmapSlot slot,
+      BitmapChunkCounterTable counters,
+      BitmapStorage storage,
+      RollbackCounterScheduler trail) {
+    this.lock = lock;
+    this.slot = slot;
+    this.counters = counters;
+    this.storage = storage;
+    this.trail = trail;
+  }
+
+  /** Lowers every idle counter by one step, and writes the pages in which bits were cleared. */
+  void pass() throws IOException {
+    boolean isQuiet = !trail.writeTraces();
+    step(anyToClear() ? prepareToClear() : OptionalLong.empty());
+    lock.lock();
+    try {
+      slot.writeCleared();
+      if (isQuiet) {
+        // Mark the slot idle before checking for writers, so that any writer counted from now on
+        // sees the idle state.
+        slot.markIdle();
+        if (counters.isWritingFrom(0) || trail.isDue()) {
+          slot.markActive(); // Some written data may be newer than all traces.
+        }
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Lowers every idle counter to zero if clearing is currently allowed, and waits until no page
+   * write is in flight.
+   */
+  void passToTheEnd() throws IOException {
+    step(OptionalLong.empty());
+    pass();
+    lock.lock();
+    try {
+      slot.awaitEnd();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private boolean anyToClear() {
+    for (int number = 0; number < counters.pages(); number++) {
+      ChunkCounterPage page = counters.page(number);
+      for (int i = 0; page != null && page.isPending() && i < ChunkCounterPage.CHUNKS; i++) {
+        if (page.word(i) == 1) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Flushes the members and updates the trace and the header, as required before bits are cleared.
+   * Returns the event count at which bits may be cleared, or empty if clearing is not allowed.
+   */
+  private OptionalLong prepareToClear() throws IOException {
+    OptionalLong events = clearableAtEvents();
+    if (events.isEmpty()) {
+      return events;
+    }
+    storage.flushMembers();
+    lock.lock();
+    try {
+      if (!storage.clearableAtEvents().equals(events)) {
+        return OptionalLong.empty();
+      }
+      if (slot.isTraced()) {
+        slot.advance(); // A member that has this trace also has the flushed data.
+        if (!storage.clearableAtEvents().equals(events)) {
+          // A member that was failed meanwhile lacks this trace, and would look like a snapshot.
+          return OptionalLong.empty();
+        }
+        slot.clearsBehindTrace();
+      }
+      if (slot.isTraced() || !slot.isClearedAtLeast(events.getAsLong())) {
+        slot.updateHeader(header -> clearedAtLeast(events.getAsLong(), header));
+      }
+      return events;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private static BitmapHeader clearedAtLeast(long events, BitmapHeader header) {
+    return header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build();
+  }
+
+  private OptionalLong clearableAtEvents() {
+    lock.lock();
+    try {
+      return storage.clearableAtEvents();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void step(OptionalLong permission) {
+    for (int number = 0; number < counters.pages(); number++) {
+      ChunkCounterPage page = counters.page(number);
+      if (page != null && page.isPending()) {
+        lock.lock();
+        try {
+          step(number, page, permission);
+        } finally {
+          lock.unlock();
+        }
+      }
+    }
+  }
+
+  /** Lowers the idle counters of one page. The caller must hold the lock. */
+  private void step(int number, ChunkCounterPage page, OptionalLong permission) {
+    if (counters.page(number) != page) {
+      return; // The array has shrunk.
+    }
+    boolean mayClear =
+        permission.isPresent()
+            && storage.clearableAtEvents().equals(permission)
+            && slot.isClearedAtLeast(permission.getAsLong());
+    page.beginSweep();
+    boolean inUse = false;
+    boolean idle = false;
+    for (int i = 0; i < ChunkCounterPage.CHUNKS; i++) {
+      int word = page.word(i);
+      if (word == 1 && mayClear && page.clear(i)) {
+        slot.clear((long) number * ChunkCounterPage.CHUNKS + i);
+        continue;
+      }
+      if (word == 2) {
+        page.age(i);
+      }
+      inUse |= word != 0;
+      idle |= word == 1 || word == 2;
+    }
+    if (idle) {
+      page.wakeSweep();
+    }
+    if (!inUse) {
+      counters.removePage(number);
+    }
+  }
+}

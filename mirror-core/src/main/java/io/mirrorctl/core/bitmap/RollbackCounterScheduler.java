@@ -1,0 +1,92 @@
+package io.mirrorctl.core.bitmap;
+
+import com.google.common.base.Ticker;
+import java.io.IOException;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Decides when a slot writes traces to the members: on every pass of the sweep, and on a client's
+ * flush if the cost is low. A trace is written only if data has been written since the previous
+ * trace.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class RollbackCounterScheduler {
+  /** Flushes spend at most about 1/SHARE of their time writing traces. */
+  private static final int SHARE = 20;
+
+  private final ReentrantLock lock;
+  private final PersistedBitmapSlot slot;
+  private final Ticker ticker;
+  private final AtomicBoolean flushing = new AtomicBoolean();
+
+  /** Whether a write has ended since the last trace was started. */
+  private volatile boolean writtenSinceTrace;
+
+  /** The ticker time before which no flush writes a trace. */
+  private volatile long dueAt;
+
+  RollbackCounterScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
+    this.lock = lock;
+    this.slot = slot;
+    this.ticker = ticker;
+    this.dueAt = ticker.read();
+  }
+
+  /** Records that a write has ended. */
+  void wrote() {
+    if (!writtenSinceTrace) {
+      writtenSinceTrace = true;
+    }
+  }
+
+  /** Returns whether a write has ended since the last trace was started. */
+  boolean isDue() {
+    return writtenSinceTrace;
+  }
+
+  /**
+   * Writes a trace, if one is due, after a client's flush. The flush completes when this method
+   * returns.
+   */
+  void flushed() {
+    if (writtenSinceTrace && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
+      try {
+        boolean _ = writeTraces();
+      } catch (IOException e) {
+        // The flush itself has succeeded. The next sweep will report the error.
+      } finally {
+        flushing.set(false);
+      }
+    }
+  }
+
+  /**
+   * Writes new traces, and returns when they are durable. The traces distinguish the current
+   * members from any snapshot that was taken before the last completed write.
+   *
+   * @return false if nothing was written since the last trace
+   */
+  boolean writeTraces() throws IOException {
+    if (!writtenSinceTrace) {
+      return false;
+    }
+    writtenSinceTrace = false;
+    boolean left = false;
+    long begun = ticker.read();
+    lock.lock();
+    try {
+      slot.writeTraces();
+      left = true;
+    } finally {
+      lock.unlock();
+      if (!left) {
+        writtenSinceTrace = true;
+      }
+      long now = ticker.read();
+      dueAt = now + SHARE * (now - begun);
+    }
+    return true;
+  }
+}

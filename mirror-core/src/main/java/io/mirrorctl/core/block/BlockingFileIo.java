@@ -1,0 +1,213 @@
+package io.mirrorctl.core.block;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import java.lang.foreign.MemorySegment;
+import java.nio.ByteBuffer;
+import java.util.function.LongSupplier;
+
+/**
+ * Synchronous reads, writes and flushes of an open file, using blocking system calls. A short
+ * transfer is resumed where it stopped, so a request either completes fully or fails. The buffer's
+ * position is not changed.
+ *
+ * <p>Threading: thread-safe. The caller must have validated the request, and must keep the
+ * descriptor open.
+ */
+final class BlockingFileIo {
+  /** The size of the pieces in which unaligned buffers are copied and zeroes are written. */
+  private static final int PIECE = 1 << 20;
+
+  private static final MemorySegment ZEROES =
+      MemorySegment.ofBuffer(new AlignedBuffers(0).acquire(PIECE)).asReadOnly();
+
+  private final String name;
+  private final OpenDeviceFile file;
+  private final LongSupplier sizeBytes;
+
+  /** Whether RWF_DSYNC works for this file, as far as is known. */
+  private volatile boolean durableWrites;
+
+  private final Object syncing = new Object();
+
+  @GuardedBy("syncing")
+  private DeviceException failedSync;
+
+  /**
+   * Creates an instance for an open file.
+   *
+   * @param sizeBytes supplies the last known size of the device
+   */
+  BlockingFileIo(String name, OpenDeviceFile file, LongSupplier sizeBytes) {
+    this.name = name;
+    this.file = file;
+    this.sizeBytes = sizeBytes;
+    this.durableWrites = file.durableWrites();
+  }
+
+  /** Returns whether a write can be made durable without a separate flush, as far as is known. */
+  boolean hasDurableWrites() {
+    return durableWrites;
+  }
+
+  void read(int fd, ByteBuffer into, long offset) throws DeviceException {
+    if (file.canUseDirectly(into)) {
+      readFully(fd, MemorySegment.ofBuffer(into), offset);
+    } else {
+      readByCopy(fd, into, offset);
+    }
+  }
+
+  void write(int fd, ByteBuffer from, long offset, boolean durable) throws DeviceException {
+    if (file.canUseDirectly(from)) {
+      writeFully(fd, MemorySegment.ofBuffer(from), offset, durable);
+    } else {
+      writeByCopy(fd, from, offset, durable);
+    }
+  }
+
+  /** Writes explicit zeroes, for storage that has no other way to zero a range. */
+  void writeZeroes(int fd, long offset, long length) throws DeviceException {
+    for (long done = 0; done < length; done += PIECE) {
+      long piece = Math.min(PIECE, length - done);
+      writeFully(fd, ZEROES.asSlice(0, piece), offset + done, false);
+    }
+  }
+
+  /**
+   * Flushes the file. With the page cache, the kernel reports a lost write only once, to a single
+   * caller of fdatasync. This method therefore serializes the flushes of a cached file and
+   * remembers any failure.
+   */
+  void sync(int fd) throws DeviceException {
+    if (file.direct()) {
+      checkSync(Libc.fdatasync(fd));
+      return;
+    }
+    synchronized (syncing) {
+      if (failedSync != null) {
+        throw new DeviceException(
+            failedSync.failure(),
+            ("an earlier flush of %s failed, and it is not known which writes were lost:"
+                    + " reopen the disk")
+                .formatted(name),
+            failedSync);
+      }
+      try {
+        checkSync(Libc.fdatasync(fd));
+      } catch (DeviceException e) {
+        failedSync = e;
+        throw e;
+      }
+    }
+  }
+
+  private void readFully(int fd, MemorySegment into, long offset) throws DeviceException {
+    long length = into.byteSize();
+    long done = 0;
+    while (done < length) {
+      MemorySegment rest = done == 0 ? into : into.asSlice(done);
+      long count = Libc.pread(fd, rest, offset + done);
+      check(count, "pread", length - done, offset + done);
+      long whole = wholeUnits(count, length - done);
+      if (whole == 0) {
+        throw new DeviceException(
+            IoFailure.GONE,
+            "%s ends at %d but had %d bytes when it was opened; it may have been truncated"
+                .formatted(name, offset + done + count, sizeBytes.getAsLong()));
+      }
+      done += whole;
+    }
+  }
+
+  private void readByCopy(int fd, ByteBuffer into, long offset) throws DeviceException {
+    int length = into.remaining();
+    int start = into.position();
+    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE));
+    try {
+      for (int done = 0; done < length; done += PIECE) {
+        int piece = Math.min(PIECE, length - done);
+        copy.limit(piece);
+        readFully(fd, MemorySegment.ofBuffer(copy), offset + done);
+        into.put(start + done, copy, 0, piece);
+      }
+    } finally {
+      AlignedBuffers.shared().release(copy);
+    }
+  }
+
+  private void writeFully(int fd, MemorySegment from, long offset, boolean durable)
+      throws DeviceException {
+    long length = from.byteSize();
+    boolean byFlag = durable && durableWrites;
+    long done = 0;
+    while (done < length) {
+      MemorySegment rest = done == 0 ? from : from.asSlice(done);
+      LeaseCheckedWrite.check();
+      long count =
+          byFlag
+              ? Libc.pwriteDurably(fd, rest, offset + done)
+              : Libc.pwrite(fd, rest, offset + done);
+      if (byFlag && (Errno.EOPNOTSUPP.is(count) || Errno.ENOSYS.is(count))) {
+        durableWrites = false; // The kernel is old, or a sandbox does not support the call.
+        byFlag = false;
+        continue;
+      }
+      check(count, "pwrite", length - done, offset + done);
+      long whole = wholeUnits(count, length - done);
+      if (whole == 0) {
+        throw new DeviceException(
+            IoFailure.OTHER,
+            "pwrite %d bytes at %d of %s: only %d were written"
+                .formatted(length - done, offset + done, name, count));
+      }
+      done += whole;
+    }
+    if (durable && !byFlag) {
+      sync(fd);
+    }
+  }
+
+  private void writeByCopy(int fd, ByteBuffer from, long offset, boolean durable)
+      throws DeviceException {
+    int length = from.remaining();
+    int start = from.position();
+    boolean onePiece = length <= PIECE;
+    ByteBuffer copy = AlignedBuffers.shared().acquire(Math.clamp(length, 1, PIECE));
+    try {
+      for (int done = 0; done < length; done += PIECE) {
+        int piece = Math.min(PIECE, length - done);
+        copy.limit(piece).put(0, from, start + done, piece);
+        writeFully(fd, MemorySegment.ofBuffer(copy), offset + done, durable && onePiece);
+      }
+    } finally {
+      AlignedBuffers.shared().release(copy);
+    }
+    if (durable && !onePiece) {
+      sync(fd);
+    }
+  }
+
+  /**
+   * Rounds a short transfer down to a whole unit, because direct I/O cannot resume at an unaligned
+   * offset.
+   */
+  private long wholeUnits(long count, long wanted) {
+    return count == wanted ? count : count - count % file.minimum();
+  }
+
+  private void checkSync(int result) throws DeviceException {
+    if (result < 0) {
+      throw Errno.exception(result, "fdatasync of " + name);
+    }
+  }
+
+  void check(long result, String call, long length, long offset) throws DeviceException {
+    if (result < 0) {
+      throw Errno.exception(result, describe(call, length, offset));
+    }
+  }
+
+  String describe(String call, long length, long offset) {
+    return "%s %d bytes at %d of %s".formatted(call, length, offset, name);
+  }
+}

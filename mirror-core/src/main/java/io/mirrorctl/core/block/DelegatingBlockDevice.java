@@ -1,0 +1,96 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * A base class for devices that forward their requests to a disk. A wrapper reports the name, size
+ * and features of the wrapped disk, and also its connection state if the disk has a connection.
+ */
+public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
+  /** The wrapped disk. */
+  protected final BlockDevice device;
+
+  protected DelegatingBlockDevice(BlockDevice device) {
+    this.device = device;
+  }
+
+  @Override
+  public String name() {
+    return device.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return device.sizeBytes();
+  }
+
+  @Override
+  public long remeasure() throws IOException {
+    return device.remeasure();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return device.blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return device.features();
+  }
+
+  @Override
+  public Optional<String> trouble() {
+    return device.trouble();
+  }
+
+  @Override
+  public boolean isConnected() {
+    return !(device instanceof VolatileCacheDevice disk) || disk.isConnected();
+  }
+
+  @Override
+  public void cancelRetryExtension() {
+    if (device instanceof VolatileCacheDevice disk) {
+      disk.cancelRetryExtension();
+    }
+  }
+
+  @Override
+  public boolean isInDoubt() {
+    return device instanceof VolatileCacheDevice disk && disk.isInDoubt();
+  }
+
+  @Override
+  public boolean isRemote() {
+    return device instanceof VolatileCacheDevice disk && disk.isRemote();
+  }
+
+  @Override
+  public Optional<DiskServerSessionRecovery> sessions() {
+    return device instanceof VolatileCacheDevice disk ? disk.sessions() : Optional.empty();
+  }
+
+  @Override
+  public void setAdmission(Admission admission) {
+    if (device instanceof VolatileCacheDevice disk) {
+      disk.setAdmission(admission);
+    }
+  }
+
+  @Override
+  public void onShutdown(ShutdownListener listener) {
+    if (device instanceof VolatileCacheDevice disk) {
+      disk.onShutdown(listener);
+    }
+  }
+
+  @Override
+  public void acknowledgeLoss() {
+    if (device instanceof VolatileCacheDevice disk) {
+      disk.acknowledgeLoss();
+    }
+  }
+}

@@ -1,0 +1,41 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * The operations that let a node abandon its pending requests to a disk server that only other
+ * nodes can still reach. First, the node reports its {@link #lost} session. Another node then asks
+ * the server to terminate ({@link #cut}) that session. The first node may then {@link #abandon} the
+ * requests.
+ *
+ * <p>Threading: thread-safe.
+ */
+public interface DiskServerSessionRecovery {
+
+  /**
+   * Returns the session that the device has lost. Returns empty if the device has a newer session,
+   * or if the server cannot distinguish sessions. Does not block.
+   */
+  Optional<LostSession> lost();
+
+  /**
+   * Makes the server terminate a session of another node, and the earlier sessions of the same
+   * device. After this method returns, no request of the terminated sessions reaches the disk.
+   * Later sessions are not affected. Blocks for at most a few seconds.
+   *
+   * @throws IOException if the termination is not confirmed; thrown immediately if this device has
+   *     no connection
+   */
+  void cut(LostSession session) throws IOException;
+
+  /**
+   * Permanently fails all requests of the device, unless its server is responding again. Probing
+   * the server blocks for at most a few seconds.
+   *
+   * @param cut the session from {@link #lost}, whose termination the server must have confirmed
+   * @return false, with nothing changed, if the server responds, its host name cannot be resolved,
+   *     or the device has had a later session
+   */
+  boolean abandon(LostSession cut);
+}

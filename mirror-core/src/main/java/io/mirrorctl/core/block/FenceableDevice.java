@@ -1,0 +1,46 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.util.Map;
+
+/**
+ * A device whose storage may be able to identify the node that sends each request, and to reject
+ * all further requests of a dead node.
+ */
+public interface FenceableDevice extends BlockDevice {
+
+  /** The result of a fence. */
+  enum Fence {
+    /**
+     * The storage accepts no further requests from the victim, and none of the victim's requests is
+     * in flight.
+     */
+    DONE,
+    /**
+     * The storage could not be notified of the fence. The device will notify the storage before
+     * sending its next request.
+     */
+    BEFORE_USE,
+    /** The storage cannot fence, because it cannot identify the node that sends a request. */
+    NOT_POSSIBLE
+  }
+
+  /**
+   * Fences nodes of the cluster for which this device was opened. Once any request submitted after
+   * this call has reached the storage, the storage accepts no more requests from the fenced nodes.
+   * This method blocks for at most a few seconds, and may be called repeatedly and by several
+   * nodes.
+   *
+   * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
+   *     fenced, but later ones are not
+   * @throws IOException if the fence is not yet in effect; the message gives the reason, and the
+   *     call should be retried
+   */
+  Fence fence(Map<Integer, Long> victims) throws IOException;
+
+  /**
+   * Fences nodes like {@link #fence}, but returns immediately. Requests submitted after this call
+   * wait until the storage has been notified of the fence.
+   */
+  void fenceFirst(Map<Integer, Long> victims);
+}

@@ -1,0 +1,26 @@
+package io.mirrorctl.core.block;
+
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * The operations that query and change which parts of a device's underlying storage are allocated.
+ * Files and block devices implement them differently. Results follow the conventions of {@link
+ * Libc}, and EOPNOTSUPP means that the range can only be zeroed by writing.
+ */
+interface ThinProvisioningOperations {
+
+  /**
+   * Returns the supported features other than {@link DeviceFeature#READ_ONLY} and {@link
+   * DeviceFeature#SHARED_FLUSH}.
+   */
+  Set<DeviceFeature> features();
+
+  int discard(int fd, long offset, long length) throws DeviceException;
+
+  /** Makes the range read as zeroes without transferring zeroes. */
+  int zero(int fd, long offset, long length, Set<WriteOption> options) throws DeviceException;
+
+  List<Extent> extents(int fd, long offset, long length) throws DeviceException;
+}

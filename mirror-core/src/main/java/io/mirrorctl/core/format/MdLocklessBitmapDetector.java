@@ -1,0 +1,35 @@
+package io.mirrorctl.core.format;
+
+import io.mirrorctl.core.block.SectorRange;
+
+/**
+ * A recognizer for Linux's lockless bitmap (version 6), which has a state byte for each chunk
+ * instead of a bit. The state bytes are not imported, because members may differ in chunks of any
+ * state; for example, chunks that were never written were never synchronized. The header of a
+ * lockless bitmap records the chunk size in sectors.
+ */
+public final class MdLocklessBitmapDetector {
+  static final int VERSION = 6;
+
+  /** The offset of the state bytes from the start of the header. */
+  private static final long AT_STATES = 1024;
+
+  private MdLocklessBitmapDetector() {}
+
+  /** Returns whether a lockless bitmap was found at the location of a member's bitmap. */
+  public static boolean isIn(BitmapHeaderReadResult read) {
+    return read instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)
+        && header.version() == VERSION;
+  }
+
+  /**
+   * Returns whether the state bytes overlap the given device sectors. Linux reserves less space for
+   * the bitmap than it uses, so on larger arrays the bitmap overwrites the bad-block log.
+   */
+  static boolean overlaps(SectorRange sectors, Superblock superblock, BitmapHeader header) {
+    long chunkSectors = Math.max(1, header.chunksize() / SectorRange.SECTOR_BYTES);
+    long chunks = Math.ceilDiv(superblock.size(), chunkSectors);
+    long start = (superblock.superOffset() + superblock.bitmapOffset()) * SectorRange.SECTOR_BYTES;
+    return SectorRange.coveringBytes(start, AT_STATES + chunks).overlaps(sectors);
+  }
+}

@@ -1,0 +1,76 @@
+package io.mirrorctl.core.format;
+
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.charset.StandardCharsets;
+import java.util.UUID;
+import java.util.zip.CRC32C;
+
+/**
+ * The common 40-byte header of the metadata blocks that mirrorctl adds to md's on-disk format. The
+ * header consists of a 16-byte text that names the kind of block, a version, a checksum, and the
+ * array's UUID (docs/reference/formats.md).
+ *
+ * <p>Buffers are little-endian and hold their block starting at index 0. No method changes a
+ * buffer's position.
+ */
+final class MetadataBlockHeader {
+
+  static final int VERSION = 1;
+
+  static final int AT_VERSION = 16;
+  static final int AT_CHECKSUM = 20;
+  static final int AT_ARRAY = 24;
+
+  private final byte[] magic;
+
+  MetadataBlockHeader(String magic) {
+    this.magic = magic.getBytes(StandardCharsets.US_ASCII);
+  }
+
+  /**
+   * Initializes a block of the given size at the buffer's position with zeroes and the header,
+   * except for its checksum.
+   */
+  ByteBuffer begin(ByteBuffer into, int bytes, UUID array) {
+    ByteBuffer b = into.slice(into.position(), bytes).order(ByteOrder.LITTLE_ENDIAN);
+    b.put(0, new byte[bytes]);
+    b.put(0, magic);
+    b.putInt(AT_VERSION, VERSION);
+    MdUuid.put(b, AT_ARRAY, array);
+    return b;
+  }
+
+  /** Writes the checksum of the block's first {@code bytes} bytes. */
+  static void seal(ByteBuffer b, int bytes) {
+    b.putInt(AT_CHECKSUM, checksum(b, bytes));
+  }
+
+  /** Returns whether the block is of this kind, regardless of its version and validity. */
+  boolean hasMagic(ByteBuffer b) {
+    return b.slice(0, magic.length).equals(ByteBuffer.wrap(magic));
+  }
+
+  /**
+   * Returns whether the block has this kind and version, belongs to the given array, and has a
+   * valid checksum over its first {@code bytes} bytes.
+   */
+  boolean isValid(ByteBuffer b, int bytes, UUID array) {
+    return b.limit() >= bytes
+        && hasMagic(b)
+        && b.getInt(AT_VERSION) == VERSION
+        && b.getInt(AT_CHECKSUM) == checksum(b, bytes)
+        && MdUuid.at(b, AT_ARRAY).equals(array);
+  }
+
+  /**
+   * Returns the CRC-32C of the first {@code bytes} bytes, with the checksum field treated as zero.
+   */
+  static int checksum(ByteBuffer b, int bytes) {
+    var crc = new CRC32C();
+    crc.update(b.slice(0, AT_CHECKSUM));
+    crc.update(new byte[Integer.BYTES]);
+    crc.update(b.slice(AT_ARRAY, bytes - AT_ARRAY));
+    return (int) crc.getValue();
+  }
+}

@@ -1,0 +1,57 @@
+package io.mirrorctl.core.readd;
+
+import io.mirrorctl.core.block.DeviceException;
+import java.io.IOException;
+
+/**
+ * The reason why a disk left its array. Nodes can observe different causes for the same failure, in
+ * which case the constant that is declared later takes precedence. The names of the constants are
+ * stored in the failure record.
+ */
+public enum DiskFailureCause {
+  /** The disk is in use. */
+  NONE("it is in use"),
+  UNKNOWN("the cause of its failure was not recorded"),
+  UNREACHABLE("it became unreachable"),
+  SHUTDOWN("its disk server was shut down"),
+  NO_SPACE("its storage ran out of space"),
+  FLAPPING("it failed again after returning 5 times in 10 minutes"),
+  SOURCE_ERRORS(
+      "the in-sync disk had read errors, so this one may hold the only readable copy of some data"),
+  DISK_ERROR("it reported I/O errors"),
+  EXCLUDED("the array was deliberately started without it"),
+  REPLACED("the array has all its members without it"),
+  OPERATOR("an operator failed it"),
+  REMOVED("an operator removed it");
+
+  private final String description;
+
+  DiskFailureCause(String description) {
+    this.description = description;
+  }
+
+  /** Returns the cause that corresponds to the I/O error for which a member is marked as faulty. */
+  public static DiskFailureCause of(IOException error) {
+    return switch (DeviceException.kindOf(error)) {
+      case GONE, TIMEOUT, VOLATILE_LOSS -> UNREACHABLE;
+      case NO_SPACE -> NO_SPACE;
+      case CLOSED -> UNKNOWN;
+      default -> DISK_ERROR;
+    };
+  }
+
+  /** Returns whether a disk that failed for this cause may be re-added automatically. */
+  public boolean isTransient() {
+    return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;
+  }
+
+  /** Returns the cause that takes precedence. */
+  public DiskFailureCause combinedWith(DiskFailureCause other) {
+    return compareTo(other) >= 0 ? this : other;
+  }
+
+  /** Returns a human-readable clause in which "it" is the disk. */
+  public String description() {
+    return description;
+  }
+}

@@ -1,0 +1,154 @@
+package io.mirrorctl.core.readd;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSortedSet;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/**
+ * The entry that the {@link DiskFailureRecord} stores for one disk.
+ *
+ * @param failure the disk's current failure, with the cause {@code NONE} while the disk is in use
+ * @param failureTimes the times of the disk's recent failures, in seconds since the epoch
+ * @param readyNodes the incarnations of the nodes that agree to re-add the disk now
+ * @param lastError why the last automatic re-add failed, or an empty string
+ * @param refused whether the last re-add was refused to protect data on the disk, so that an
+ *     operator must decide
+ * @param returned whether the disk is in use again after a transient failure
+ */
+public record DiskFailureHistory(
+    DiskId disk,
+    DiskFailure failure,
+    ImmutableList<Long> failureTimes,
+    ImmutableSortedSet<Long> readyNodes,
+    String lastError,
+    boolean refused,
+    boolean returned) {
+  private static final int MAX_RETURNS = 5;
+  private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
+  private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
+
+  public DiskFailureHistory {
+    lastError = DiskFailureRecord.singleLine(lastError);
+  }
+
+  DiskFailureHistory(DiskId disk, DiskFailure failure, ImmutableList<Long> failureTimes) {
+    this(disk, failure, failureTimes, ImmutableSortedSet.of(), "", false, false);
+  }
+
+  public DiskFailureCause cause() {
+    return failure.cause();
+  }
+
+  /**
+   * Returns how long the disk must keep responding before a re-add. Each recent failure doubles the
+   * required time.
+   */
+  public Duration stableTime() {
+    int doublings = cause() == DiskFailureCause.SHUTDOWN ? 0 : failureTimes.size() - 1;
+    return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RETURNS));
+  }
+
+  /**
+   * Applies a failure report. The report may arrive late, or may duplicate the report of another
+   * node.
+   */
+  DiskFailureHistory failed(DiskId reported, DiskFailure report, Instant now) {
+    if (report.precedes(failure)) {
+      return this;
+    }
+    ImmutableList<Long> times =
+        report.cause() == DiskFailureCause.SHUTDOWN
+            ? countedTimes()
+            : timesIncluding(now.getEpochSecond());
+    DiskFailureHistory next =
+        cause() == DiskFailureCause.NONE || failure.precedes(report)
+            ? new DiskFailureHistory(reported, report, times)
+            : with(failure.combinedWith(report));
+    return next.isFlapping() ? next.withCause(DiskFailureCause.FLAPPING) : next;
+  }
+
+  /**
+   * Returns whether the disk has become unreachable too often. Planned restarts and a full disk
+   * never count as flapping, because only timeouts stall clients.
+   */
+  private boolean isFlapping() {
+    return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
+  }
+
+  private ImmutableList<Long> timesIncluding(long now) {
+    Stream<Long> recent =
+        countedTimes().stream()
+            .filter(time -> Math.abs(now - time) < FLAPPING_WINDOW.toSeconds())
+            .limit(MAX_RETURNS);
+    return Stream.concat(Stream.of(now), recent).collect(toImmutableList());
+  }
+
+  /**
+   * Returns the failure times that count toward flapping. The count restarts when an operator has
+   * had to re-add the disk.
+   */
+  private ImmutableList<Long> countedTimes() {
+    return cause() == DiskFailureCause.NONE || cause().isTransient()
+        ? failureTimes
+        : ImmutableList.of();
+  }
+
+  /** Records that the disk is in use again, unless the disk failed after the given event count. */
+  DiskFailureHistory inUse(DiskId current, long events) {
+    boolean unchanged = cause() == DiskFailureCause.NONE && disk.number() == current.number();
+    return unchanged || events < failure.after()
+        ? this
+        : new DiskFailureHistory(
+            current,
+            new DiskFailure(DiskFailureCause.NONE, events, events),
+            countedTimes(),
+            ImmutableSortedSet.of(),
+            "",
+            false,
+            cause().isTransient());
+  }
+
+  /** Adds a cause to the current failure. */
+  public DiskFailureHistory withCause(DiskFailureCause cause) {
+    return with(failure.combinedWith(new DiskFailure(cause, failure.before(), failure.after())));
+  }
+
+  /**
+   * Extends the failure's interval to the given event count. The entry then still matches the disk
+   * if a re-add writes that event count and is interrupted.
+   */
+  public DiskFailureHistory extendedTo(long events) {
+    return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));
+  }
+
+  private DiskFailureHistory with(DiskFailure next) {
+    return new DiskFailureHistory(
+        disk, next, failureTimes, readyNodes, lastError, refused, returned);
+  }
+
+  DiskFailureHistory withDisk(DiskId identified) {
+    return new DiskFailureHistory(
+        identified, failure, failureTimes, readyNodes, lastError, refused, returned);
+  }
+
+  public DiskFailureHistory withReadyNodes(Set<Long> nodes) {
+    return new DiskFailureHistory(
+        disk,
+        failure,
+        failureTimes,
+        ImmutableSortedSet.copyOf(nodes),
+        lastError,
+        refused,
+        returned);
+  }
+
+  public DiskFailureHistory withLastError(String error, boolean protectsData) {
+    return new DiskFailureHistory(
+        disk, failure, failureTimes, readyNodes, error, protectsData, returned);
+  }
+}

@@ -1,0 +1,187 @@
+package io.mirrorctl.core.readd;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.base.CharMatcher;
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSortedSet;
+import io.mirrorctl.core.env.TextRecordReader;
+import java.lang.System.Logger.Level;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
+
+/**
+ * The persistent record of why the disks of one array failed. A superblock shows only that a disk
+ * is not in use, and not whether an operator wants the disk to stay out of the array.
+ *
+ * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
+ * therefore safe: the disks then wait for an operator.
+ *
+ * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
+ * @param disks the entries, with the most recently changed entry last
+ */
+public record DiskFailureRecord(
+    ImmutableSortedSet<Long> enabledNodes, ImmutableList<DiskFailureHistory> disks) {
+  public static final DiskFailureRecord EMPTY =
+      new DiskFailureRecord(ImmutableSortedSet.of(), ImmutableList.of());
+
+  private static final System.Logger LOG = System.getLogger(DiskFailureRecord.class.getName());
+  private static final String KIND = "mirrorctl-failures";
+  private static final int VERSION = 1;
+
+  // Together, these limits keep the record within the size that ZooKeeper records may have.
+  private static final int MAX_DISKS = 20;
+  private static final int MAX_TEXT_LENGTH = 500;
+
+  /** Returns the entry of the disk with this device UUID. */
+  public Optional<DiskFailureHistory> find(UUID device) {
+    return disks.stream().filter(entry -> entry.disk().uuid().equals(device)).findFirst();
+  }
+
+  /** Returns the disk that had this number most recently, or a placeholder. */
+  public DiskId diskWithNumber(int number) {
+    return disks.stream()
+        .filter(entry -> entry.disk().number() == number)
+        .max(Comparator.comparingLong(entry -> entry.failure().after()))
+        .map(DiskFailureHistory::disk)
+        .orElse(DiskId.unidentified(number));
+  }
+
+  /** Records a failure. Reports may be repeated, and may arrive in any order. */
+  public DiskFailureRecord failed(DiskId disk, DiskFailure report, Instant now) {
+    return with(entryOf(disk, report.before()).failed(disk, report, now));
+  }
+
+  /** Records that a disk is in use at this event count. */
+  public DiskFailureRecord inUse(DiskId disk, long events) {
+    return with(entryOf(disk, events).inUse(disk, events));
+  }
+
+  private DiskFailureHistory entryOf(DiskId disk, long events) {
+    return find(disk.uuid())
+        .orElse(
+            new DiskFailureHistory(
+                disk, new DiskFailure(DiskFailureCause.NONE, events, events), ImmutableList.of()));
+  }
+
+  /** Replaces the placeholder for this disk's number, if there is one. */
+  public DiskFailureRecord identified(DiskId disk) {
+    Optional<DiskFailureHistory> placeholder = find(DiskId.unidentified(disk.number()).uuid());
+    if (placeholder.isEmpty()) {
+      return this;
+    }
+    DiskFailureRecord rest = without(placeholder.get()::equals);
+    return find(disk.uuid()).isPresent() ? rest : rest.with(placeholder.get().withDisk(disk));
+  }
+
+  /** Changes an entry, unless the entry's failure or cause has changed since the caller read it. */
+  public DiskFailureRecord update(
+      DiskFailureHistory seen, UnaryOperator<DiskFailureHistory> change) {
+    return current(seen).map(change).map(this::with).orElse(this);
+  }
+
+  /** Returns the current version of an entry, if it still describes the same failure and cause. */
+  public Optional<DiskFailureHistory> current(DiskFailureHistory seen) {
+    return find(seen.disk().uuid())
+        .filter(now ->
+            now.cause() == seen.cause() && now.failure().before() == seen.failure().before());
+  }
+
+  public DiskFailureRecord withEnabledNodes(Collection<Long> nodes) {
+    return new DiskFailureRecord(ImmutableSortedSet.copyOf(nodes), disks);
+  }
+
+  /** Removes the matching entries. */
+  public DiskFailureRecord without(Predicate<DiskFailureHistory> obsolete) {
+    return new DiskFailureRecord(
+        enabledNodes, disks.stream().filter(obsolete.negate()).collect(toImmutableList()));
+  }
+
+  private DiskFailureRecord with(DiskFailureHistory entry) {
+    if (disks.contains(entry)) {
+      return this;
+    }
+    List<DiskFailureHistory> next = new ArrayList<>(disks);
+    next.removeIf(old -> old.disk().uuid().equals(entry.disk().uuid()));
+    next.add(entry);
+    return new DiskFailureRecord(
+        enabledNodes,
+        ImmutableList.copyOf(next.subList(Math.max(0, next.size() - MAX_DISKS), next.size())));
+  }
+
+  static String singleLine(String text) {
+    return CharMatcher.javaIsoControl()
+        .replaceFrom(text.substring(0, Math.min(text.length(), MAX_TEXT_LENGTH)), '?');
+  }
+
+  /** Returns the stored form. */
+  public String encode() {
+    var text = new TextRecordReader.Writer(KIND, VERSION);
+    enabledNodes.forEach(node -> text.line("node", node));
+    for (DiskFailureHistory entry : disks) {
+      text.line("disk", entry.disk().uuid(), entry.disk().number());
+      text.line("name", entry.disk().name());
+      text.line("failure", entry.cause(), entry.failure().before(), entry.failure().after());
+      entry.failureTimes().forEach(time -> text.line("failed-at", time));
+      entry.readyNodes().forEach(node -> text.line("ready", node));
+      if (!entry.lastError().isEmpty()) {
+        text.line(entry.refused() ? "refused" : "error", entry.lastError());
+      }
+      if (entry.returned()) {
+        text.line("returned", "yes");
+      }
+    }
+    return text.toString();
+  }
+
+  /**
+   * Parses the stored form. A record that is damaged or has a later version is treated as empty.
+   */
+  public static DiskFailureRecord decode(String text) {
+    try {
+      return TextRecordReader.read(text, KIND, VERSION, DiskFailureRecord::read);
+    } catch (IllegalArgumentException e) {
+      LOG.log(
+          Level.WARNING,
+          "the record of disk failures is unreadable ({0}); disks that are faulty now need mirrorctl re-add",
+          e.getMessage());
+      return EMPTY;
+    }
+  }
+
+  private static DiskFailureRecord read(TextRecordReader lines) {
+    DiskFailureRecord record = EMPTY.withEnabledNodes(numbers(lines, "node"));
+    while (lines.at("disk")) {
+      List<String> id = lines.words("disk", 2);
+      var disk =
+          new DiskId(UUID.fromString(id.get(0)), Integer.parseInt(id.get(1)), lines.value("name"));
+      List<String> words = lines.words("failure", 3);
+      var failure =
+          new DiskFailure(
+              lines.named(words.get(0), DiskFailureCause.class),
+              Long.parseLong(words.get(1)),
+              Long.parseLong(words.get(2)));
+      var times = ImmutableList.copyOf(numbers(lines, "failed-at"));
+      var ready = ImmutableSortedSet.copyOf(numbers(lines, "ready"));
+      boolean refused = lines.at("refused");
+      String key = refused ? "refused" : "error";
+      String error = lines.at(key) ? lines.value(key) : "";
+      boolean returned = lines.at("returned") && lines.flag(lines.value("returned"), "yes", "no");
+      record =
+          record.with(
+              new DiskFailureHistory(disk, failure, times, ready, error, refused, returned));
+    }
+    return record;
+  }
+
+  private static List<Long> numbers(TextRecordReader lines, String key) {
+    return lines.all(key, 1, words -> Long.parseLong(words.getFirst()));
+  }
+}

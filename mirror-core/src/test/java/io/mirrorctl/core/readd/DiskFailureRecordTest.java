@@ -1,0 +1,79 @@
+package io.mirrorctl.core.readd;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.time.Instant;
+import java.util.List;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+class DiskFailureRecordTest {
+  private static final DiskId DISK = new DiskId(new UUID(1, 2), 1, "/srv/my disk");
+  private static final String STORED =
+      """
+      mirrorctl-failures 1
+      node 7
+      disk 00000000-0000-0001-0000-000000000002 1
+      name /srv/my disk
+      failure NO_SPACE 10 11
+      failed-at 1800000000
+      ready 7
+      error it is still full
+      disk 00000000-0000-0001-0000-000000000003 0
+      name nbd://h1:10810
+      failure NONE 8 8
+      returned yes
+      """;
+
+  private static DiskFailureRecord fail(
+      DiskFailureRecord record, DiskFailureCause cause, long events, long second) {
+    return record.failed(
+        DISK, new DiskFailure(cause, events, events + 1), Instant.ofEpochSecond(second));
+  }
+
+  private static DiskFailureCause cause(DiskFailureRecord record) {
+    return record.find(DISK.uuid()).orElseThrow().cause();
+  }
+
+  @Test
+  void theStoredFormIsStable() {
+    assertThat(DiskFailureRecord.decode(STORED).encode()).isEqualTo(STORED);
+    assertThat(cause(DiskFailureRecord.decode(STORED))).isEqualTo(DiskFailureCause.NO_SPACE);
+  }
+
+  @Test
+  void anUnreadableRecordPermitsNothing() {
+    for (String text :
+        List.of("", STORED.replace("failures 1", "failures 2"), STORED.substring(0, 100))) {
+      assertThat(DiskFailureRecord.decode(text)).isEqualTo(DiskFailureRecord.EMPTY);
+    }
+  }
+
+  @Test
+  void lateReportsNeitherWeakenACauseNorReviveAFailure() {
+    DiskFailureRecord record = fail(DiskFailureRecord.EMPTY, DiskFailureCause.DISK_ERROR, 10, 0);
+    assertThat(fail(record, DiskFailureCause.UNREACHABLE, 10, 0)).isEqualTo(record);
+    assertThat(record.inUse(DISK, 10)).isEqualTo(record);
+    assertThat(cause(fail(record.inUse(DISK, 12), DiskFailureCause.UNREACHABLE, 10, 0)))
+        .isEqualTo(DiskFailureCause.NONE);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "UNREACHABLE, 100, FLAPPING",
+    "UNREACHABLE, 130, UNREACHABLE",
+    "SHUTDOWN, 1, SHUTDOWN",
+    "NO_SPACE, 1, NO_SPACE"
+  })
+  void onlyFrequentTimeoutsCountAsFlapping(
+      DiskFailureCause cause, long seconds, DiskFailureCause expected) {
+    DiskFailureRecord record = DiskFailureRecord.EMPTY;
+    for (long i = 0; i < 6; i++) {
+      record = fail(record.inUse(DISK, 10 * i), cause, 10 * i, seconds * i);
+    }
+    assertThat(cause(record)).isEqualTo(expected);
+    assertThat(cause(fail(record.inUse(DISK, 60), cause, 60, seconds * 6))).isEqualTo(cause);
+  }
+}

@@ -1,0 +1,252 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.message.Begun;
+import io.mirrorctl.dlm.message.BroadcastChannel;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.Delivery;
+import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.Pending;
+import io.mirrorctl.dlm.message.Transaction;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
+
+/**
+ * This node's access to the token, the cluster lock that a node must hold to change the array.
+ * While this node holds the token, no other node changes the members, joins, leaves or takes over a
+ * slot, and no message arrives.
+ *
+ * <p>Threads of this node share the token if they need it concurrently, because one thread may be
+ * waiting for another thread's change of members. Threads that change members exclude each other
+ * through {@link Held#changing}.
+ *
+ * <p>Threading: may be called from any thread except the event loop; all methods may block.
+ */
+final class ArrayChangeClusterLock {
+
+  /**
+   * A reader for the set of other nodes that use the array. The set is read when the token is
+   * acquired, and cannot change while the token is held.
+   */
+  interface Others {
+    /** Returns the slots of the other nodes that have the array in use. */
+    Set<Integer> inUse() throws IOException;
+  }
+
+  private final BroadcastChannel channel;
+  private final Others others;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition changed = lock.newCondition();
+  private final ReentrantLock changing = new ReentrantLock();
+  private Transaction open;
+  private int users;
+  private boolean busy;
+
+  /**
+   * The slots of the other nodes that have the array in use, or null while this node does not hold
+   * the token.
+   */
+  private volatile Set<Integer> known;
+
+  ArrayChangeClusterLock(BroadcastChannel channel, Others others) {
+    this.channel = channel;
+    this.others = others;
+  }
+
+  /** Joins the broadcast channel as a receiver, and acquires the token. */
+  Held join() throws IOException {
+    return take(channel::join);
+  }
+
+  /** Waits for the token, or shares the token if other threads of this node already hold it. */
+  Held take() throws IOException {
+    return take(channel::begin);
+  }
+
+  /**
+   * Acquires the token like {@link #take}, and also prevents other threads of this node from
+   * changing members until the result is closed.
+   */
+  Held takeAlone() throws IOException {
+    Held held = take();
+    changing.lock();
+    held.alone = true;
+    return held;
+  }
+
+  /**
+   * Returns the slots of the other nodes that have the array in use, or null if this node does not
+   * hold the token.
+   */
+  Set<Integer> known() {
+    return known;
+  }
+
+  private Held take(Supplier<Pending<Begun>> begin) throws IOException {
+    lock.lock();
+    try {
+      while (busy) {
+        changed.awaitUninterruptibly();
+      }
+      if (open != null) {
+        users++;
+        return new Held(open);
+      }
+      busy = true;
+    } finally {
+      lock.unlock();
+    }
+    Transaction begun = null;
+    try {
+      begun = begin(begin);
+      known = ImmutableSet.copyOf(others.inUse());
+    } finally {
+      lock.lock();
+      try {
+        if (known != null) {
+          open = begun;
+          users = 1;
+        } else if (begun != null) {
+          var _ = begun.end();
+        }
+        busy = false;
+        changed.signalAll();
+      } finally {
+        lock.unlock();
+      }
+    }
+    return new Held(begun);
+  }
+
+  private static Transaction begin(Supplier<Pending<Begun>> begin) throws IOException {
+    return switch (Await.done(begin.get().outcome(), "waiting for the token")) {
+      case Begun.Open(var transaction) -> transaction;
+      case Begun.Not(var reason) ->
+          throw new IOException("cannot send a request to the other nodes: " + reason);
+    };
+  }
+
+  /** A handle that holds the token until it is closed. */
+  final class Held implements AutoCloseable {
+    private final Transaction transaction;
+    private boolean finishing;
+    private boolean alone;
+
+    private Held(Transaction transaction) {
+      this.transaction = transaction;
+    }
+
+    /** Returns the lock that a thread holds while it changes members. */
+    ReentrantLock changing() {
+      return changing;
+    }
+
+    /** Returns the slots of the other nodes that have the array in use. */
+    Set<Integer> others() {
+      return known;
+    }
+
+    /**
+     * Returns whether a node died in the middle of a change to the array, and no node has resolved
+     * that change since.
+     */
+    boolean interrupted() {
+      return transaction.interrupted();
+    }
+
+    void settled() {
+      transaction.settled();
+    }
+
+    /**
+     * Sends the message to all nodes, and returns when all have applied it.
+     *
+     * @return the member failures that the other nodes reported in response to a {@link
+     *     ClusterMessage.DiskOperationGate}
+     */
+    MemberFailureReport send(ClusterMessage message) throws IOException {
+      return answers(message, transaction.send(message));
+    }
+
+    /**
+     * Sends a proposal to all nodes.
+     *
+     * @return the refusal, if a node refused
+     */
+    Optional<Delivery.Refused> propose(ClusterMessage.Proposal message) throws IOException {
+      CompletableFuture<Delivery> sent = transaction.send(message);
+      if (Await.done(sent, "asking the other nodes") instanceof Delivery.Refused refused) {
+        return Optional.of(refused);
+      }
+      var _ = answers(message, sent);
+      return Optional.empty();
+    }
+
+    /** Sends the last message to all nodes before this handle is closed. */
+    void finish(ClusterMessage message) throws IOException {
+      lock.lock();
+      try {
+        finishing = users == 1;
+        busy |= finishing;
+      } finally {
+        lock.unlock();
+      }
+      var _ = answers(message, finishing ? transaction.finish(message) : transaction.send(message));
+    }
+
+    @Override
+    public void close() throws IOException {
+      if (alone) {
+        changing.unlock();
+      }
+      lock.lock();
+      try {
+        users--;
+        if (users > 0) {
+          return;
+        }
+        busy = true;
+        known = null;
+      } finally {
+        lock.unlock();
+      }
+      try {
+        Await.done(transaction.end(), "releasing the token");
+      } finally {
+        lock.lock();
+        try {
+          open = null;
+          busy = false;
+          changed.signalAll();
+        } finally {
+          lock.unlock();
+        }
+      }
+    }
+  }
+
+  /**
+   * Waits for the answers of all other nodes to a message.
+   *
+   * @throws IOException if a node refused the message or did not answer
+   */
+  static MemberFailureReport answers(ClusterMessage message, CompletableFuture<Delivery> sent)
+      throws IOException {
+    String name = message.getClass().getSimpleName();
+    return switch (Await.done(sent, "notifying the other nodes")) {
+      case Delivery.Delivered(var losses) -> losses;
+      case Delivery.Refused(int slot, var reason) ->
+          throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));
+      case Delivery.NotSent(var reason) ->
+          throw new IOException("%s was not sent to the other nodes: %s".formatted(name, reason));
+      case Delivery.Lost(var reason) ->
+          throw new IOException("not all nodes have answered %s: %s".formatted(name, reason));
+    };
+  }
+}

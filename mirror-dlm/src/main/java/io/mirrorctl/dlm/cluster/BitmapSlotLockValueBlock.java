@@ -1,0 +1,93 @@
+package io.mirrorctl.dlm.cluster;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.message.ResyncWindows;
+import io.mirrorctl.dlm.store.Bytes;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+
+/**
+ * The contents of the value block of a slot's lock. A node that uses an array records its state
+ * there for nodes that join later; see docs/reference/formats.md.
+ *
+ * @param active whether the node has the array in use
+ * @param windows all ranges that the node is currently copying: at most two, of 1 to 2^32 - 1
+ *     sectors each
+ */
+record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
+  /**
+   * The block of a free slot, or of a node that has not assembled the array yet. The block consists
+   * of 64 zero bytes.
+   */
+  static final BitmapSlotLockValueBlock EMPTY = new BitmapSlotLockValueBlock(false, List.of());
+
+  private static final int VERSION = 1;
+  private static final int AT_VERSION = 0;
+  private static final int AT_FLAGS = 1;
+  private static final int AT_WINDOWS = 8;
+  private static final int WINDOW_BYTES = 12;
+  private static final int ACTIVE = 1;
+
+  BitmapSlotLockValueBlock {
+    windows = List.copyOf(windows);
+    checkArgument(
+        active || windows.isEmpty(), "an inactive slot has the resync windows %s", windows);
+    if (!windows.isEmpty()) {
+      // This validates the number of windows and their lengths.
+      var _ = ResyncWindows.of(windows.toArray(SectorRange[]::new));
+    }
+  }
+
+  /** Returns the name of a slot's lock. */
+  static String resource(int slot) {
+    return String.format(Locale.ROOT, "bitmap%04d", slot);
+  }
+
+  Bytes encode() {
+    ByteBuffer b = ByteBuffer.allocate(ValueBlock.BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    if (active) {
+      b.put(AT_VERSION, (byte) VERSION).put(AT_FLAGS, (byte) ACTIVE);
+    }
+    int at = AT_WINDOWS;
+    for (SectorRange window : windows) {
+      b.putLong(at, window.start()).putInt(at + Long.BYTES, (int) window.length());
+      at += WINDOW_BYTES;
+    }
+    return Bytes.of(b);
+  }
+
+  /**
+   * Decodes a block.
+   *
+   * @throws IllegalArgumentException if the block is invalid; the message says what is wrong
+   */
+  static BitmapSlotLockValueBlock decode(Bytes bytes) {
+    if (bytes.equals(ValueBlock.ZERO.content())) {
+      return EMPTY;
+    }
+    ByteBuffer b = bytes.buffer().order(ByteOrder.LITTLE_ENDIAN);
+    int version = Byte.toUnsignedInt(b.get(AT_VERSION));
+    checkArgument(version == VERSION, "version %s, not %s", version, VERSION);
+    var windows = new ArrayList<SectorRange>();
+    for (int i = 0; i < ResyncWindows.MAX_RANGES; i++) {
+      int at = AT_WINDOWS + i * WINDOW_BYTES;
+      long start = b.getLong(at);
+      long length = Integer.toUnsignedLong(b.getInt(at + Long.BYTES));
+      checkArgument(
+          start >= 0 && start <= Long.MAX_VALUE - length, "a window starts at sector %s", start);
+      if (length > 0) {
+        windows.add(SectorRange.ofLength(start, length));
+      }
+    }
+    var block = new BitmapSlotLockValueBlock((b.get(AT_FLAGS) & ACTIVE) != 0, windows);
+    int wrong = block.encode().buffer().mismatch(bytes.buffer());
+    checkArgument(wrong < 0, "byte %s has an unexpected value", wrong);
+    return block;
+  }
+}

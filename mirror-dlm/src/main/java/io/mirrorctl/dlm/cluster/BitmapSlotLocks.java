@@ -1,0 +1,163 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.member.Incarnation;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Map.Entry;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it is
+ * a member. The lock's value block shows whether that node uses the array and which ranges it is
+ * copying.
+ *
+ * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
+ * exceptions block.
+ */
+final class BitmapSlotLocks implements ArrayChangeClusterLock.Others {
+  private final Lockspace lockspace;
+  private final Map<Integer, Lock> locks = new HashMap<>();
+  private volatile Snapshot seen = new Snapshot(Map.of(), Set.of());
+
+  /**
+   * The state of the other nodes' slots.
+   *
+   * @param blocks the value blocks of the occupied slots
+   * @param unknown the slots of dead nodes, whose resync windows are unknown
+   */
+  record Snapshot(Map<Integer, BitmapSlotLockValueBlock> blocks, Set<Integer> unknown) {
+    /** Returns the slots of the nodes that have the array in use. */
+    Set<Integer> active() {
+      var active = new TreeSet<Integer>();
+      blocks.forEach((slot, block) -> {
+        if (block.active()) {
+          active.add(slot);
+        }
+      });
+      return active;
+    }
+  }
+
+  BitmapSlotLocks(Lockspace lockspace) {
+    this.lockspace = lockspace;
+  }
+
+  private Lock lock(int slot) {
+    synchronized (locks) {
+      return locks.computeIfAbsent(slot, s -> lockspace.lock(BitmapSlotLockValueBlock.resource(s)));
+    }
+  }
+
+  /** Returns the slots that other nodes occupy, as far as this node currently knows. */
+  Set<Integer> members() {
+    return others().keySet();
+  }
+
+  private Map<Integer, SlotState.Member> others() {
+    var members = lockspace.view().slotsIn(SlotState.Member.class);
+    members.remove(lockspace.slot());
+    return members;
+  }
+
+  /** Returns the nodes in the slots of {@link #members}. */
+  List<Incarnation> nodes() {
+    return others().values().stream()
+        .map(member -> new Incarnation(member.node(), member.incarnation()))
+        .toList();
+  }
+
+  /** Returns the incarnation of the node that occupies the slot, if any. */
+  OptionalLong incarnation(int slot) {
+    return lockspace.view().slots().get(slot) instanceof SlotState.Member member
+        ? OptionalLong.of(member.incarnation())
+        : OptionalLong.empty();
+  }
+
+  /**
+   * Returns the slots that are waiting for a takeover, each with its former owner and the
+   * generation in which the wait began.
+   */
+  Map<Integer, SlotState.NeedsTakeover> waiting() {
+    return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);
+  }
+
+  @Override
+  public Set<Integer> inUse() throws IOException {
+    seen = read();
+    return seen.active();
+  }
+
+  /** Returns the state that this node read when it last acquired the token. */
+  Snapshot seen() {
+    return seen;
+  }
+
+  private Snapshot read() throws IOException {
+    var slots = new TreeSet<>(members());
+    Set<Integer> waiting = waiting().keySet();
+    slots.addAll(waiting);
+    var reads = new TreeMap<Integer, CompletableFuture<ValueBlock>>();
+    for (int slot : slots) {
+      reads.put(slot, lock(slot).read());
+    }
+    var blocks = new TreeMap<Integer, BitmapSlotLockValueBlock>();
+    var unknown = new TreeSet<Integer>();
+    for (Entry<Integer, CompletableFuture<ValueBlock>> read : reads.entrySet()) {
+      int slot = read.getKey();
+      ValueBlock value = Await.done(read.getValue(), "reading the lock of slot " + slot);
+      if (!value.valid()) {
+        unknown.add(slot);
+      } else if (!waiting.contains(slot)) {
+        blocks.put(slot, decode(slot, value));
+      }
+    }
+    return new Snapshot(blocks, unknown);
+  }
+
+  private static BitmapSlotLockValueBlock decode(int slot, ValueBlock value) throws IOException {
+    try {
+      return BitmapSlotLockValueBlock.decode(value.content());
+    } catch (IllegalArgumentException e) {
+      throw new IOException(
+          "cannot read the state of the node in slot %d (%s), because that node runs another version of mirrorctl"
+              .formatted(slot, e.getMessage()),
+          e);
+    }
+  }
+
+  /**
+   * Acquires the lock of this node's slot, and records that the node is not using the array yet.
+   */
+  void takeOwn() throws IOException {
+    convertOwn(LockRequest.to(LockMode.PW));
+    publish(BitmapSlotLockValueBlock.EMPTY);
+  }
+
+  /** Records what this node is doing in the value block of its slot. */
+  void publish(BitmapSlotLockValueBlock block) throws IOException {
+    convertOwn(LockRequest.to(LockMode.PW).writing(block.encode()));
+  }
+
+  private void convertOwn(LockRequest request) throws IOException {
+    int own = lockspace.slot();
+    String what = "the lock of slot " + own;
+    LockOutcome outcome = Await.done(lock(own).convert(request), what);
+    if (!(outcome instanceof LockOutcome.Granted)) {
+      throw new IOException("%s was not granted: %s".formatted(what, outcome));
+    }
+  }
+}

@@ -1,0 +1,249 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.MemberDiskPathProber.Reachability;
+import io.mirrorctl.dlm.log.DlmLogger;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+
+/**
+ * Determines why no in-sync member could execute a client's request on this node. If this node has
+ * lost its paths to the disks, the node abandons the array. If requests to the members hang on this
+ * node, the array cannot be abandoned until all requests have returned, and the node halts after 35
+ * s.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class DiskPathFailureDiagnoser {
+  private static final System.Logger LOG = DlmLogger.of(DiskPathFailureDiagnoser.class);
+
+  /** How long the result of a probe that did not reach every member remains valid. */
+  private static final Duration RESULT_TTL = Duration.ofSeconds(2);
+
+  /**
+   * The timeout for the reply of the other nodes. The reply can take long if a node is dead and not
+   * fenced yet.
+   */
+  private static final Duration TIMEOUT = Duration.ofSeconds(15);
+
+  private static final long RETRY_WINDOW_MILLIS = Duration.ofMinutes(1).toMillis();
+
+  private static final Reachability REACHED_IMMEDIATELY = new Reachability.Reached(true);
+
+  private final BitmapSlotLocks slots;
+  private final ArrayChangeClusterLock token;
+  private final ArrayMessageHandler inbox;
+  private final DiskPathFailureCheck paths;
+  private final Env env;
+
+  /** The probe that has not started yet. Guarded by this. */
+  private Optional<CompletableFuture<Outlook>> next = Optional.empty();
+
+  /** Whether a probe is in progress. Guarded by this. */
+  private boolean busy;
+
+  /** The cached {@link Outlook} for requests that fail now, if it is known. Guarded by this. */
+  private Optional<Outlook> known = Optional.empty();
+
+  /**
+   * The start of the current period in which clients are asked to retry because disks have
+   * returned. Guarded by this.
+   */
+  private long repeatedSince;
+
+  /** The last time at which clients were asked to retry. Guarded by this. */
+  private long repeatedLast;
+
+  DiskPathFailureDiagnoser(
+      BitmapSlotLocks slots,
+      ArrayChangeClusterLock token,
+      ArrayMessageHandler inbox,
+      DiskPathFailureCheck paths,
+      Env env) {
+    this.slots = slots;
+    this.token = token;
+    this.inbox = inbox;
+    this.paths = paths;
+    this.env = env;
+    this.repeatedLast = env.millis() - RETRY_WINDOW_MILLIS;
+  }
+
+  /** Returns whether this node is abandoning the array or has abandoned it. */
+  boolean isLost() {
+    return paths.isLost();
+  }
+
+  /** Determines which nodes may be able to execute the requests that failed before this call. */
+  CompletableFuture<Outlook> diagnose() {
+    if (!paths.areChecked() || isLost()) {
+      return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
+    }
+    CompletableFuture<Outlook> answer = begun().copy();
+    Future<?> limit =
+        env.after(
+            TIMEOUT,
+            () -> {
+              overdue();
+              answer.complete(Outlook.AGAIN);
+            });
+    return answer.whenComplete((_, _) -> limit.cancel(false));
+  }
+
+  private synchronized CompletableFuture<Outlook> begun() {
+    if (known.isPresent()) {
+      return CompletableFuture.completedFuture(known.get());
+    }
+    CompletableFuture<Outlook> look = next.orElseGet(CompletableFuture::new);
+    next = Optional.of(look);
+    if (!busy) {
+      begin();
+    }
+    return look;
+  }
+
+  /**
+   * Lets further callers receive {@link Outlook#AGAIN} immediately while the reply of the other
+   * nodes is overdue.
+   */
+  private synchronized void overdue() {
+    if (busy) {
+      known = Optional.of(Outlook.AGAIN);
+    }
+  }
+
+  /** Starts a probe. The caller must hold the lock. */
+  private void begin() {
+    busy = true;
+    try {
+      env.io().execute(this::run);
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      LOG.log(Level.WARNING, "cannot probe the members: {0}", noThread.toString());
+      busy = false;
+      take().complete(Outlook.AGAIN);
+    }
+  }
+
+  private synchronized CompletableFuture<Outlook> take() {
+    CompletableFuture<Outlook> look = next.orElseThrow();
+    next = Optional.empty();
+    return look;
+  }
+
+  private void run() {
+    CompletableFuture<Outlook> look = take();
+    Optional<Outlook> found = Optional.empty();
+    try {
+      found = probeMembers();
+    } catch (IOException | RuntimeException | OutOfMemoryError e) {
+      LOG.log(Level.WARNING, "cannot probe the members: {0}", e.toString());
+      found = Optional.of(Outlook.AGAIN);
+    } finally {
+      Optional<Outlook> told = isLost() ? Optional.of(Outlook.ELSEWHERE) : found;
+      look.complete(told.orElse(Outlook.NOBODY));
+      ended(told).ifPresent(later -> later.complete(told.orElseThrow()));
+    }
+  }
+
+  /**
+   * Records the end of a probe, and returns the queued probe if the result makes it unnecessary.
+   */
+  private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
+    busy = false;
+    known = told;
+    if (told.isPresent()) {
+      Future<?> _ = env.after(RESULT_TTL, this::forget);
+      return next.map(_ -> take());
+    }
+    if (next.isPresent()) {
+      begin();
+    }
+    return Optional.empty();
+  }
+
+  private synchronized void forget() {
+    known = Optional.empty();
+  }
+
+  /**
+   * Probes the members. Returns an empty result if every member is reached on the first attempt.
+   */
+  private Optional<Outlook> probeMembers() throws IOException {
+    Optional<ArrayControl> array = inbox.control();
+    Map<Integer, Reachability> found = array.isEmpty() ? Map.of() : paths.reach(array.get());
+    Set<Integer> away =
+        Maps.filterValues(found, reach -> !reach.equals(REACHED_IMMEDIATELY)).keySet();
+    if (away.isEmpty()) {
+      return Optional.empty();
+    }
+    Set<Integer> unreached = DiskPathFailureCheck.unreached(found);
+    Set<Integer> gone =
+        unreached.isEmpty() || slots.members().isEmpty() ? unreached : reachedByNobody(unreached);
+    if (!array.get().canDoWithout(gone)) {
+      return Optional.of(Outlook.LATER);
+    }
+    boolean isAnyBack = !gone.containsAll(away);
+    return Optional.of(isAnyBack && mayRetry() ? Outlook.AGAIN : Outlook.NOBODY);
+  }
+
+  /**
+   * Returns whether clients should retry requests that failed during a brief disk outage. Retries
+   * are allowed for only a minute, because a request that itself causes the outage would otherwise
+   * be retried forever. A failure that occurs a minute after the last retry is assumed to have a
+   * different cause.
+   */
+  private synchronized boolean mayRetry() {
+    long now = env.millis();
+    if (now - repeatedLast >= RETRY_WINDOW_MILLIS) {
+      repeatedSince = now;
+    }
+    boolean may = now - repeatedSince < RETRY_WINDOW_MILLIS;
+    if (may) {
+      repeatedLast = now;
+    }
+    return may;
+  }
+
+  /**
+   * Asks the other nodes, and returns the members that no node can reach.
+   *
+   * @param unreached the members that this node cannot reach, which are returned if no other nodes
+   *     remain
+   */
+  private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
+    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+      return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
+    }
+  }
+
+  /**
+   * The assessment of which nodes may be able to execute a request that has failed on this node.
+   */
+  enum Outlook {
+    /** No node can execute the request, because the disks have responded and rejected it. */
+    NOBODY,
+    /**
+     * Any node can execute the request once the disks are back. No disk with all the data is
+     * currently reachable.
+     */
+    LATER,
+    /**
+     * This node or another node may execute the request if it is retried. The paths were lost
+     * briefly, or the cause could not be determined.
+     */
+    AGAIN,
+    /**
+     * Another node can execute the request, because that node continues to use the array while this
+     * node does not.
+     */
+    ELSEWHERE
+  }
+}

@@ -1,0 +1,179 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.block.FenceableDevice;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Membership;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
+
+/**
+ * Fences dead nodes on the disks of one array, if the disks are on servers that support fencing
+ * (docs/protocols/fencing.md).
+ *
+ * <p>Threading: the methods block, and may be called from any thread except the loop's.
+ */
+final class DiskServerNodeFencer {
+  private static final System.Logger LOG = DlmLogger.of(DiskServerNodeFencer.class);
+
+  /**
+   * The number of consecutive ZooKeeper reads that refresh this node's view. After two reads, the
+   * view is at least as recent as anything that the node has seen before.
+   */
+  private static final int READS = 2;
+
+  private final List<FenceableDevice> disks;
+  private final Membership membership;
+  private final int highestNode;
+  private final Executor io;
+
+  /**
+   * Creates a fence for the given disks.
+   *
+   * @param highestNode the highest possible node number
+   */
+  DiskServerNodeFencer(
+      List<? extends FenceableDevice> disks, Membership membership, int highestNode, Executor io) {
+    this.highestNode = highestNode;
+    this.disks = new CopyOnWriteArrayList<>(disks);
+    this.membership = membership;
+    this.io = io;
+  }
+
+  /**
+   * Registers a new disk and fences all departed nodes on the disk before it is used.
+   *
+   * @throws IOException if the nodes could not be fenced yet
+   */
+  void admit(FenceableDevice disk) throws IOException {
+    disks.add(disk); // Add the disk before fencing, so that a node that dies now is not missed.
+    boolean told = false;
+    try {
+      awaitView();
+      fence(disk, endedIncarnations(), "every node that is not in the cluster");
+      told = true;
+    } catch (CompletionException e) {
+      throw new IOException(e.getCause().getMessage(), e.getCause());
+    } finally {
+      if (!told) {
+        dismiss(disk);
+      }
+    }
+  }
+
+  /** Unregisters a disk that does not become a member after all. */
+  void dismiss(FenceableDevice disk) {
+    disks.remove(disk);
+  }
+
+  /**
+   * Fences an incarnation of a node. After this call, each disk rejects the victim's requests
+   * before it executes any further request from this node.
+   *
+   * @throws IOException if that is not yet guaranteed; the message names the affected disks
+   */
+  void fence(Incarnation victim) throws IOException {
+    fence(Map.of(victim.node(), victim.number()), victim.toString());
+  }
+
+  /**
+   * Schedules the fencing of the victims without waiting. This node's further requests to a disk
+   * wait until the victims are fenced on that disk.
+   */
+  void fenceFirst(Map<Integer, Long> victims) {
+    disks.forEach(disk -> disk.fenceFirst(victims));
+  }
+
+  /**
+   * Fences the node that last used the slot, if that node has died. A live node is not fenced,
+   * because it may still hold other slots.
+   */
+  void fence(SlotState.NeedsTakeover gone) throws IOException {
+    awaitView();
+    boolean isMember =
+        Await.done(membership.clusterInfo(), "querying the cluster membership").active().stream()
+            .anyMatch(member -> member.number() == gone.incarnation());
+    if (!isMember) {
+      fence(new Incarnation(gone.node(), gone.incarnation()));
+    }
+  }
+
+  /**
+   * Fences every incarnation that has ended. This repetition is needed because a disk may have been
+   * unreachable during the original fence, and the node responsible for retrying may have left
+   * since.
+   */
+  void fenceEndedIncarnations() throws IOException {
+    awaitView();
+    fence(endedIncarnations(), "every node that is not in the cluster");
+  }
+
+  private Map<Integer, Long> endedIncarnations() throws IOException {
+    Standing standing = membership.standing();
+    long next = standing.nextIncarnation();
+    var gone = new TreeMap<Integer, Long>();
+    for (int node = 1; node <= highestNode; node++) {
+      gone.put(node, next - 1);
+    }
+    for (Incarnation member :
+        Await.done(membership.clusterInfo(), "querying the cluster membership").active()) {
+      gone.merge(member.node(), member.number() - 1, Math::min);
+    }
+    gone.merge(standing.node(), standing.incarnation() - 1, Math::min);
+    gone.values().removeIf(incarnation -> incarnation < 0);
+    return gone;
+  }
+
+  private void fence(Map<Integer, Long> victims, String who) throws IOException {
+    List<CompletableFuture<Void>> all =
+        disks.stream()
+            .map(disk -> CompletableFuture.runAsync(() -> fence(disk, victims, who), io))
+            .toList();
+    List<String> failures = new ArrayList<>();
+    for (CompletableFuture<Void> one : all) {
+      try {
+        Void _ = Await.done(one, "fencing " + who);
+      } catch (IOException e) {
+        failures.add(e.getMessage());
+      }
+    }
+    if (!failures.isEmpty()) {
+      throw new IOException(String.join("; ", failures));
+    }
+  }
+
+  private static void fence(FenceableDevice disk, Map<Integer, Long> victims, String who) {
+    try {
+      switch (disk.fence(victims)) {
+        case DONE -> LOG.log(Level.INFO, "{0}: {1} is fenced", disk.name(), who);
+        case BEFORE_USE ->
+            LOG.log(
+                Level.INFO,
+                "{0} is unreachable; {1} will be fenced there before the disk is used again",
+                disk.name(),
+                who);
+        case NOT_POSSIBLE -> {}
+      }
+    } catch (IOException e) {
+      throw new CompletionException(e);
+    }
+  }
+
+  private void awaitView() throws IOException {
+    for (int read = 0; read < READS; read++) {
+      var _ =
+          Await.done(membership.store().read(ClusterId.PATH), "querying the cluster membership");
+    }
+  }
+}

@@ -1,0 +1,201 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
+import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.store.StoreException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
+
+/**
+ * Stores the {@link InSyncDisksRecord} of one array in ZooKeeper, and refuses starts from stale
+ * disks.
+ *
+ * <p>Callers either hold the array's token or are handling a message from the token's holder. The
+ * caller's ZooKeeper session has therefore seen every earlier update of the record.
+ *
+ * <p>Threading: any thread except the event loop. All methods block while ZooKeeper is unreachable,
+ * and fail when the session ends.
+ */
+final class InSyncDiskRecordStore {
+  private static final System.Logger LOG = DlmLogger.of(InSyncDiskRecordStore.class);
+
+  private static final String KIND = "in-sync";
+
+  private final Lockspace.Node node;
+  private final UUID array;
+  private final ClusterNode.Start start;
+  private final ClusterTextRecordStore records;
+  private final String key;
+
+  InSyncDiskRecordStore(Lockspace.Node node, UUID array, ClusterNode.Start start) {
+    this.node = node;
+    this.array = array;
+    this.start = start;
+
+    this.records = new ClusterTextRecordStore(node, KIND);
+    this.key = array.toString();
+  }
+
+  /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
+  void refuseStale(AvailableDisks disks) throws IOException {
+    if (start.needsProof() && disks.membersMissing()) {
+      requireProof(disks);
+    }
+    Optional<InSyncDisksRecord> known;
+    try {
+      known = read().map(ClusterTextRecord::text).map(InSyncDisksRecord::decode);
+    } catch (IllegalArgumentException e) {
+      if (!disks.membersMissing()) {
+        return;
+      }
+      throw ArrayException.refused(
+              "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
+                  .formatted(e.getMessage()))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+    if (known.isPresent() && known.get().forbids(disks)) {
+      throw ArrayException.refused(
+              "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
+                  .formatted(
+                      String.join(" and ", disks.inSync().keySet()),
+                      disks.inSync().size() == 1 ? "is" : "are",
+                      String.join(" and ", known.get().members().disks().values()),
+                      known.get().members().events()))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+  }
+
+  private void requireProof(AvailableDisks disks) throws IOException {
+    Set<UUID> current = new DegradedStartSafetyCheck(node, array, start.witness()).currentDisks();
+    for (Map.Entry<String, Superblock> disk : disks.inSync().entrySet()) {
+      if (!current.contains(disk.getValue().deviceUuid())) {
+        throw ArrayException.refused(
+            "%s is stale according to the cluster's record".formatted(disk.getKey()));
+      }
+    }
+  }
+
+  /** Returns the stored record, unless it is missing or unreadable. */
+  Optional<InSyncDisksRecord> current() throws IOException {
+    return read().flatMap(this::decodeLeniently);
+  }
+
+  /**
+   * Records the members with which this node starts the array. The record is also marked as
+   * complete (sealed) if every node in the cluster runs a release that maintains it. The caller
+   * must hold the array's token.
+   */
+  void recordStart(InSyncMembers members) throws IOException {
+    record(members);
+    OptionalLong uncounted = new ClusterJoinCounter(node).read().uncounted();
+    if (uncounted.isPresent()) {
+      replace(known -> known.map(record -> record.withSeal(uncounted)));
+    }
+  }
+
+  /**
+   * Marks the record as possibly incomplete until the next start. The caller does not need the
+   * array's token.
+   */
+  void unseal() throws IOException {
+    replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
+  }
+
+  /**
+   * Records the members. The caller holds the token. The event count can decrease, for example
+   * after a forced start.
+   */
+  void record(InSyncMembers members) throws IOException {
+    update(members, known -> known.describes(members));
+  }
+
+  /**
+   * Records a membership change that another node has made, unless the record already has the same
+   * or a higher event count.
+   */
+  void recordIfNewer(InSyncMembers members) throws IOException {
+    update(members, known -> known.members().events() >= members.events());
+  }
+
+  private void update(InSyncMembers members, Predicate<InSyncDisksRecord> isUpToDate)
+      throws IOException {
+    replace(known -> {
+      if (known.filter(isUpToDate).isPresent()) {
+        return known;
+      }
+      return Optional.of(known.map(old -> old.with(members)).orElse(InSyncDisksRecord.of(members)));
+    });
+    start.witness().save(array, InSyncDisksRecord.of(members).encode());
+  }
+
+  private void replace(UnaryOperator<Optional<InSyncDisksRecord>> change) throws IOException {
+    RecordUpdateResult outcome;
+    do {
+      Optional<ClusterTextRecord> stored = read();
+      Optional<InSyncDisksRecord> known = stored.flatMap(this::decodeLeniently);
+      Optional<InSyncDisksRecord> changed = change.apply(known);
+      if (changed.equals(known)) {
+        return;
+      }
+      InSyncDisksRecord next = changed.orElseThrow();
+      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
+      outcome = Await.done(records.put(key, next.encode(), version), "recording the in-sync disks");
+    } while (outcome instanceof RecordUpdateResult.Outdated);
+    if (outcome instanceof RecordUpdateResult.Over) {
+      throw new IOException(
+          "the in-sync disks cannot be recorded, because this node is no longer in the cluster");
+    }
+  }
+
+  /**
+   * Decodes a record, and treats an unreadable record as missing. The unreadable record is replaced
+   * at the next update, because it would otherwise become outdated and mislead any release that can
+   * read it.
+   */
+  private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
+    try {
+      return Optional.of(InSyncDisksRecord.decode(stored.text()));
+    } catch (IllegalArgumentException e) {
+      LOG.log(
+          Level.WARNING,
+          "ignoring the unreadable in-sync record of array {0}: {1}",
+          key,
+          e.getMessage());
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Reads the stored record. An entry with a damaged header is returned as an empty text, so that
+   * it can be replaced.
+   */
+  private Optional<ClusterTextRecord> read() throws IOException {
+    String what = "reading the record of in-sync disks";
+    try {
+      return Await.done(records.read(key), what);
+    } catch (IOException e) {
+      if (e.getCause() instanceof StoreException cause
+          && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
+        return Await.done(node.store().read("/" + KIND + "/" + key), what)
+            .map(entry -> new ClusterTextRecord("", entry.version()));
+      }
+      throw e;
+    }
+  }
+}

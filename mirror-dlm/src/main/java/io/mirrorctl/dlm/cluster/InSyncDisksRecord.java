@@ -1,0 +1,189 @@
+package io.mirrorctl.dlm.cluster;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+
+import com.google.common.base.CharMatcher;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.core.format.Superblock;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.OptionalLong;
+import java.util.UUID;
+
+/**
+ * The cluster's record of which disks hold the current data of an array. Nothing is written to a
+ * failed disk, so the disk's own superblock cannot show that the disk is stale.
+ *
+ * <p>The record itself may be out of date: earlier releases and Linux do not update it, and
+ * ZooKeeper may have been restored from a backup. The record therefore declares a disk stale only
+ * if the disk's event count shows that the disk has not been re-added since it was dropped. Because
+ * the record may be out of date, only {@link DegradedStartSafetyCheck} can conclude that a disk is
+ * current.
+ *
+ * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
+ *     at which it was in sync
+ * @param since the event count at which the set of in-sync members last changed
+ * @param seal the number of cluster joins that were missing from the {@link ClusterJoinCounter}
+ *     when the record was last known to be complete; empty if the record may be incomplete
+ */
+record InSyncDisksRecord(
+    InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
+  static final int MAX_DROPPED = 64;
+
+  /**
+   * The maximum length of a stored disk name. Names appear only in messages, so long names are
+   * truncated to bound the record's size.
+   */
+  private static final int MAX_NAME_LENGTH = 1024;
+
+  /**
+   * The number of events by which a current member can lag behind the record. A crash can leave a
+   * member one event behind the others, and a start is recorded one event ahead of the superblocks.
+   */
+  private static final int MAX_LAG = 2;
+
+  private static final String KIND = "mirrorctl-in-sync";
+  private static final int VERSION = 1;
+
+  /** Returns the first record of an array. */
+  static InSyncDisksRecord of(InSyncMembers members) {
+    return new InSyncDisksRecord(
+        members, ImmutableMap.of(), members.events(), OptionalLong.empty());
+  }
+
+  /** Returns the record that replaces this one after a membership change. */
+  InSyncDisksRecord with(InSyncMembers next) {
+    Map<UUID, Long> all = new LinkedHashMap<>(dropped);
+    members.disks().keySet().forEach(device -> all.put(device, members.events()));
+    all.keySet().removeAll(next.disks().keySet());
+    return new InSyncDisksRecord(
+        next,
+        all.entrySet().stream()
+            .skip(Math.max(0, all.size() - MAX_DROPPED))
+            .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue)),
+        hasSameDisks(next) ? Math.min(since, next.events()) : next.events(),
+        seal);
+  }
+
+  InSyncDisksRecord withSeal(OptionalLong value) {
+    return new InSyncDisksRecord(members, dropped, since, value);
+  }
+
+  /**
+   * Returns whether a node's copy of the record includes the most recent change of the in-sync
+   * members.
+   */
+  boolean isConfirmedBy(InSyncMembers copy) {
+    return hasSameDisks(copy) && copy.events() >= since;
+  }
+
+  private boolean hasSameDisks(InSyncMembers other) {
+    return members.disks().keySet().equals(other.disks().keySet());
+  }
+
+  /**
+   * Returns whether this record has the same event count and the same members, regardless of their
+   * names.
+   */
+  boolean describes(InSyncMembers other) {
+    return members.events() == other.events() && hasSameDisks(other);
+  }
+
+  /**
+   * Returns whether starting the array from these disks would serve stale data. The record is
+   * ignored if no disk is missing and every recorded member is below the recorded event count. In
+   * that case, either the recorded start failed or the whole array was restored from a backup. No
+   * better disk exists, so the superblocks decide.
+   */
+  boolean forbids(AvailableDisks disks) {
+    boolean obsolete =
+        !disks.membersMissing()
+            && members.disks().keySet().stream()
+                .map(disks.events()::get)
+                .allMatch(events -> events != null && events < members.events());
+    return !obsolete
+        && disks.inSync().values().stream().allMatch(disk -> isStale(disk, disks.membersMissing()));
+  }
+
+  /**
+   * Returns whether a disk is stale, meaning that the array has continued without it although its
+   * own superblock says that it is in sync.
+   *
+   * @param membersMissing whether the available superblocks list members that are not available
+   */
+  boolean isStale(Superblock disk, boolean membersMissing) {
+    if (members.disks().containsKey(disk.deviceUuid())) {
+      // A member that lags further was restored from a snapshot or a backup.
+      return disk.events() < members.events() - MAX_LAG;
+    }
+    // The disk is unchanged since it was dropped. After a forced start from an older disk, a
+    // dropped disk's event count can even exceed the array's.
+    if (disk.events() <= dropped.getOrDefault(disk.deviceUuid(), -1L)) {
+      return true;
+    }
+    // If no member is missing, this disk was started on its own or belongs to a re-created array,
+    // and is not stale. An interrupted membership change is not counted as an event, because no
+    // write has followed it.
+    long events = disk.isSettled() ? disk.events() : disk.events() - 1;
+    return membersMissing && events <= members.events();
+  }
+
+  String encode() {
+    var text = new TextRecordReader.Writer(KIND, VERSION);
+    text.line("events", members.events());
+    members.disks().forEach((device, name) -> text.line("member", device, printable(name)));
+    dropped.forEach((device, events) -> text.line("dropped", device, events));
+    if (since != members.events()) {
+      text.line("extension", "since", since);
+    }
+    seal.ifPresent(joins -> text.line("extension", "seal", joins));
+    return text.toString();
+  }
+
+  private static String printable(String name) {
+    return CharMatcher.javaIsoControl()
+        .replaceFrom(name.substring(0, Math.min(name.length(), MAX_NAME_LENGTH)), '?');
+  }
+
+  /**
+   * Parses a record. Later releases may append further lines with the key {@code extension}. This
+   * release ignores unknown extensions, and omits them when it replaces the record, because it
+   * cannot keep them up to date.
+   *
+   * @throws IllegalArgumentException if the text is damaged or has an unknown version
+   */
+  static InSyncDisksRecord decode(String text) {
+    return TextRecordReader.read(text, KIND, VERSION, InSyncDisksRecord::read);
+  }
+
+  private static InSyncDisksRecord read(TextRecordReader lines) {
+    long events = lines.number("events", 0, Long.MAX_VALUE);
+    var disks = ImmutableMap.<UUID, String>builder();
+    do {
+      List<String> words = lines.words("member");
+      String name = String.join(" ", words.subList(1, words.size()));
+      disks.put(UUID.fromString(words.getFirst()), printable(name));
+    } while (lines.at("member"));
+    var dropped = ImmutableMap.<UUID, Long>builder();
+    while (lines.at("dropped")) {
+      List<String> words = lines.words("dropped", 2);
+      dropped.put(UUID.fromString(words.get(0)), lines.parsed(words.get(1), 0, Long.MAX_VALUE));
+    }
+    long since = events;
+    OptionalLong seal = OptionalLong.empty();
+    while (lines.at("extension")) {
+      List<String> words = lines.words("extension");
+      switch (words.getFirst()) {
+        case "since" -> since = lines.parsed(words.getLast(), 0, events);
+        case "seal" -> seal = OptionalLong.of(lines.parsed(words.getLast(), 0, Long.MAX_VALUE));
+        default -> {}
+      }
+    }
+    return new InSyncDisksRecord(
+        new InSyncMembers(events, disks.buildOrThrow()), dropped.buildOrThrow(), since, seal);
+  }
+}

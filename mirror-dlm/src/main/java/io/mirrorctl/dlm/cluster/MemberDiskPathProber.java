@@ -1,0 +1,103 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentMap;
+import java.util.concurrent.Future;
+
+/**
+ * A prober that tests the paths to members within a time limit. A probe request that hangs is
+ * abandoned, and no second request is sent to the same member in the meantime.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class MemberDiskPathProber {
+
+  /**
+   * The delays between probe attempts. The time limit of a probe normally ends the retries before
+   * the longest delay is reached.
+   */
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
+
+  private final Duration limit;
+  private final Env env;
+  private final ConcurrentMap<Integer, CompletableFuture<Reachability>> inFlight =
+      new ConcurrentHashMap<>();
+
+  MemberDiskPathProber(Duration limit, Env env) {
+    this.limit = limit;
+    this.env = env;
+  }
+
+  /** Probes a member. The future completes within the time limit. */
+  CompletableFuture<Reachability> reach(ArrayControl array, int number) {
+    CompletableFuture<Reachability> answer =
+        inFlight.computeIfAbsent(number, _ -> begin(array, number)).copy();
+    Future<?> end = env.after(limit, () -> answer.complete(new Reachability.Silent()));
+    return answer.whenComplete((_, _) -> end.cancel(false));
+  }
+
+  private CompletableFuture<Reachability> begin(ArrayControl array, int number) {
+    var result = new CompletableFuture<Reachability>();
+    long end = env.millis() + limit.toMillis();
+    env.io()
+        .execute(() -> {
+          Reachability found;
+          try {
+            found = tryUntil(end, array, number);
+          } catch (RuntimeException | Error e) {
+            found = new Reachability.Failed("bug: " + e);
+          }
+          inFlight.remove(number, result);
+          result.complete(found);
+        });
+    return result;
+  }
+
+  private Reachability tryUntil(long end, ArrayControl array, int number) {
+    Duration pause = BACKOFF.first();
+    while (true) {
+      try {
+        array.probe(number);
+        return new Reachability.Reached(pause.equals(BACKOFF.first()));
+      } catch (IOException e) {
+        boolean failedForAll = !array.receiving().contains(number);
+        if (failedForAll || env.millis() + pause.toMillis() >= end || !sleep(pause)) {
+          return new Reachability.Failed(e.getMessage());
+        }
+        pause = BACKOFF.after(pause);
+      }
+    }
+  }
+
+  private boolean sleep(Duration pause) {
+    try {
+      env.sleep(pause);
+      return true;
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return false;
+    }
+  }
+
+  /** The result of probing whether this node can reach a member. */
+  sealed interface Reachability {
+    /**
+     * The member was reached.
+     *
+     * @param atOnce whether the first attempt succeeded
+     */
+    record Reached(boolean atOnce) implements Reachability {}
+
+    /** The member, or something on the path to it, failed repeatedly. */
+    record Failed(String cause) implements Reachability {}
+
+    /** There was no response within the time limit. The last request may still be in flight. */
+    record Silent() implements Reachability {}
+  }
+}

@@ -1,0 +1,193 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.WritesInFlightException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.IoLease;
+import io.mirrorctl.core.block.LeasedDevice;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentMap;
+import java.util.concurrent.Future;
+
+/**
+ * Admits new disks into an array that this node is using. The disks are accessed under the node's
+ * lease, and dead nodes are fenced on each disk before its first use.
+ *
+ * <p>Threading: may be called from any thread except the event loop; methods block.
+ */
+final class NewDiskFencingGuard {
+  private static final System.Logger LOG = DlmLogger.of(NewDiskFencingGuard.class);
+
+  /**
+   * The reason for refusing to re-add a disk while a node's earlier writes to that disk are still
+   * in flight.
+   */
+  static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
+
+  /** How long the whole array waits for a disk search. */
+  private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
+
+  /** How long the result of a search is kept, so that the adding node can ask again. */
+  private static final Duration RESULT_RETENTION = Duration.ofMinutes(1);
+
+  private final String array;
+  private final Env env;
+  private final IoLease lease;
+  private final DiskFinder finder;
+
+  /** The searches that have exceeded the timeout, by the UUID of the disk that they look for. */
+  private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
+      new ConcurrentHashMap<>();
+
+  private volatile DiskServerNodeFencer fence;
+
+  /**
+   * Creates the handler for the incoming disks of one array.
+   *
+   * @param array the name of the array on this node
+   */
+  NewDiskFencingGuard(String array, IoLease lease, DiskFinder finder, Env env) {
+    this.array = array;
+    this.env = env;
+    this.lease = lease;
+    this.finder = finder;
+  }
+
+  /** Sets the array's fence. Must be called before the first disk is admitted. */
+  void fencedBy(DiskServerNodeFencer guard) {
+    fence = guard;
+  }
+
+  /**
+   * Wraps a disk so that it is accessed under the node's lease. Closing the wrapper also removes
+   * the disk from the array's fence.
+   */
+  LeasedDevice leased(BlockDevice disk) {
+    return new LeasedDevice(
+        disk,
+        lease,
+        closed -> {
+          if (fence != null) {
+            fence.dismiss(closed);
+          }
+        });
+  }
+
+  /** An action that takes over a disk. The disk belongs to the array when the action returns. */
+  interface DiskConsumer {
+    void take(LeasedDevice disk) throws IOException;
+  }
+
+  /** Hands a disk over to the array. If the action throws, the disk still belongs to the caller. */
+  void admit(BlockDevice disk, DiskConsumer taker) throws IOException {
+    LeasedDevice leased = leased(disk);
+    fence.admit(leased);
+    boolean taken = false;
+    try {
+      taker.take(leased);
+      taken = true;
+    } finally {
+      if (!taken) {
+        fence.dismiss(leased);
+      }
+    }
+  }
+
+  /**
+   * Finds the disk that another node is about to add to the array, and returns the reply to send to
+   * that node.
+   */
+  Answer find(ArrayControl control, UUID device, int number, String disk) {
+    try {
+      if (control.reach(number, device)) {
+        return new Answer.Accepted();
+      }
+      return switch (search(new DiskFinder.Announcement(array, device, disk))) {
+        case DiskFinder.Found(var found) -> {
+          attach(control, device, number, found);
+          yield new Answer.Accepted();
+        }
+        case DiskFinder.NotFound() -> Answer.refused(NewDisk.NOT_FOUND);
+        case DiskFinder.Missing() -> Answer.refused("the disk is missing on that node");
+      };
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: member {1} cannot be added: {2}", array, number, e.getMessage());
+      return Answer.refused(
+          e.getCause() instanceof WritesInFlightException
+              ? WRITES_IN_FLIGHT
+              : "cannot use member " + number);
+    }
+  }
+
+  /**
+   * Searches for a disk. The timeout is short, because all nodes wait in the meantime. A search
+   * that takes longer continues in the background, and the adding node receives the result when it
+   * asks again.
+   */
+  private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
+    UUID device = announcement.device();
+    CompletableFuture<DiskFinder.Result> search =
+        searches.computeIfAbsent(
+            device, _ -> Await.start(env.io(), () -> finder.find(announcement)));
+    CompletableFuture<DiskFinder.Result> inTime = search.copy();
+    Future<?> end = env.after(SEARCH_TIMEOUT, () -> inTime.complete(new DiskFinder.NotFound()));
+    DiskFinder.Result found;
+    try {
+      found = Await.done(inTime, "looking for " + announcement.disk());
+    } finally {
+      end.cancel(false);
+      if (search.isCompletedExceptionally()) {
+        searches.remove(device, search);
+      }
+    }
+    if (search.isDone()) { // The thread that removes the search from the map owns its result.
+      return searches.remove(device, search)
+          ? Await.done(search, "looking for " + announcement.disk())
+          : new DiskFinder.NotFound();
+    }
+    Future<?> _ =
+        env.after(RESULT_RETENTION, () -> env.ioOrHere().execute(() -> drop(device, search)));
+    return found;
+  }
+
+  /** Discards the result of a search if the adding node has not asked for it. */
+  private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
+    if (searches.remove(device, search)) {
+      BackgroundTasks.onSuccess(search, this::close);
+    }
+  }
+
+  private void close(DiskFinder.Result late) {
+    if (late instanceof DiskFinder.Found(var found)) {
+      try {
+        found.close();
+      } catch (IOException e) {
+        LOG.log(Level.INFO, "{0}: closing {1}: {2}", array, found.name(), e.getMessage());
+      }
+    }
+  }
+
+  private void attach(ArrayControl control, UUID device, int number, BlockDevice found)
+      throws IOException {
+    boolean attached = false;
+    try {
+      admit(found, leased -> control.attach(number, device, leased));
+      attached = true;
+    } finally {
+      if (!attached) {
+        found.close();
+      }
+    }
+  }
+}

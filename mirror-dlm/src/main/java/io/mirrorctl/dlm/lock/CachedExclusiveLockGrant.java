@@ -1,0 +1,206 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.LockRecord.State;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. While
+ * the cache is open, the stored lock record shows this node in EX and no waiters. Any thread may
+ * then acquire and release the lock locally. To the other nodes, the lock appears to be held
+ * continuously.
+ *
+ * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
+ * methods run on the event loop. The lock's mode changes outside the event loop only while the
+ * cache is open.
+ */
+final class CachedExclusiveLockGrant {
+  /**
+   * The maximum time between releasing and reacquiring a lock that makes the lock eligible for
+   * caching at its next release.
+   */
+  static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
+
+  /** A value outside the range of versions. */
+  private static final long NEVER = Long.MIN_VALUE;
+
+  private final HeldLock lock;
+
+  /** The ID of the request by which the lock was last granted. */
+  private long request;
+
+  /**
+   * The version of the lock record in which this node released EX. {@code releasedMillis} holds the
+   * time of the release.
+   */
+  private long releasedVersion = NEVER;
+
+  private long releasedMillis;
+
+  /**
+   * The version of the lock record after this node last obtained a grant or returned a cached
+   * grant.
+   */
+  private long version = NEVER;
+
+  /**
+   * The version of the lock record after this node's last commit. The version is recorded only if
+   * the commit's response arrived and the commit granted nothing to other nodes.
+   */
+  private long written = NEVER;
+
+  private boolean again;
+
+  private boolean open;
+  private int left;
+  private long number;
+  private long seen;
+  private long lastNumber;
+  private long generation;
+  private ValueBlock value = ValueBlock.ZERO;
+
+  CachedExclusiveLockGrant(HeldLock lock) {
+    this.lock = lock;
+  }
+
+  /**
+   * Acquires or releases the lock locally. Returns empty if the request requires a change of the
+   * stored lock record.
+   */
+  synchronized Optional<Grant> convert(LockRequest asked) {
+    if (!open || !isPlain(asked) || number >= lastNumber || !lock.hasLease()) {
+      return Optional.empty();
+    }
+    LockMode mode = asked.mode();
+    Optional<LockMode> held = lock.mode();
+    boolean takes = mode == LockMode.EX && held.equals(Optional.of(LockMode.NL));
+    boolean givesUp = mode == LockMode.NL && held.equals(Optional.of(LockMode.EX));
+    if (!takes && !givesUp) {
+      return Optional.empty();
+    }
+    lock.uses(mode);
+    return Optional.of(new Grant(mode, value, generation, ++number, Map.of()));
+  }
+
+  private static boolean isPlain(LockRequest asked) {
+    return asked.value().isEmpty() && asked.note().size() == 0;
+  }
+
+  /**
+   * Closes the cache because the next request will use the stored lock record. No local conversion
+   * is possible until that request has reached the event loop.
+   */
+  synchronized void leave() {
+    left++;
+    open = false;
+  }
+
+  /** Records that the request announced by {@link #leave} has reached the loop. */
+  synchronized void arrived() {
+    left--;
+  }
+
+  synchronized void close() {
+    open = false;
+  }
+
+  /**
+   * Opens the cache, so that the lock can be acquired and released outside the event loop.
+   *
+   * @param last the highest grant number that a local grant may have; grants of other nodes will
+   *     have higher numbers
+   * @return whether any grant numbers remain for local grants
+   */
+  synchronized boolean open(long last, long ofGeneration, ValueBlock shown) {
+    lastNumber = last;
+    generation = ofGeneration;
+    value = shown;
+    open = left == 0 && number < last;
+    return number < last;
+  }
+
+  /** Returns whether the lock has not been used since this method was last called. */
+  synchronized boolean isIdle() {
+    boolean used = number != seen || !lock.mode().equals(Optional.of(LockMode.NL));
+    seen = number;
+    return !used;
+  }
+
+  /**
+   * Records that a request was granted and that the grant is about to be reported.
+   *
+   * @param now the version of the lock record
+   * @return the grant to report. If no other node has changed the record since this node's last
+   *     grant, the new grant number is the previous number plus one. The remaining numbers up to
+   *     the record's own grant number are then available for local grants
+   */
+  synchronized Grant granted(long by, Grant grant, int now) {
+    boolean byThisNode = now == written;
+    boolean goesOn = byThisNode && now - 1 == version && number < grant.version();
+    request = by;
+    version = byThisNode ? now : NEVER;
+    number = goesOn ? number + 1 : grant.version();
+    return new Grant(grant.mode(), grant.value(), grant.generation(), number, grant.notes());
+  }
+
+  /** Returns whether the record shows an EX grant that may be cached. */
+  boolean isIn(LockRecord record) {
+    return record
+        .of(lock.owner())
+        .filter(entry -> entry.request() == request && LockRequestIdFlags.mayBeUnused(entry))
+        .isPresent();
+  }
+
+  /** Records that this node's commit has changed the record. */
+  void wrote(LockRecord before, LockRecord after, int made) {
+    boolean held = isExclusive(before);
+    boolean holds = isExclusive(after);
+    written = isAlone(after) ? made : NEVER;
+    again = holds && (held ? again : isWithinReuseWindow(made - 1));
+    if (held && !holds) {
+      releasedVersion = made;
+      releasedMillis = lock.millis();
+    }
+  }
+
+  private boolean isExclusive(LockRecord record) {
+    return record
+        .of(lock.owner())
+        .filter(entry -> entry.state().equals(new State.Granted(LockMode.EX)))
+        .isPresent();
+  }
+
+  /** Returns whether all other nodes hold at most NL. */
+  private boolean isAlone(LockRecord record) {
+    return record.entries().stream()
+        .filter(entry -> !entry.owner().equals(lock.owner()))
+        .allMatch(entry -> entry.state().heldMode().orElse(LockMode.NL) == LockMode.NL);
+  }
+
+  private boolean isWithinReuseWindow(int since) {
+    return releasedVersion == since && lock.millis() - releasedMillis < REUSE_WINDOW.toMillis();
+  }
+
+  /**
+   * Returns whether this node is reacquiring, or has reacquired, a lock that it released recently
+   * and that no other node has held since.
+   */
+  boolean isReacquired() {
+    return again;
+  }
+
+  /** Returns whether {@link #isReacquired} would be true if EX were granted now. */
+  boolean wouldBeReacquired(LockRecord record, int now) {
+    return isExclusive(record) ? again : isWithinReuseWindow(now);
+  }
+
+  /**
+   * Records that this node's commit has returned the cached grant, or has marked the lock as in
+   * use.
+   */
+  void recordReturned() {
+    releasedVersion = NEVER;
+    version = written;
+  }
+}

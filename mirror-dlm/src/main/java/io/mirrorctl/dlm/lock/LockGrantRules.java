@@ -1,0 +1,248 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import io.mirrorctl.dlm.lock.LockRecord.State;
+import io.mirrorctl.dlm.lock.LockRecord.State.Converting;
+import io.mirrorctl.dlm.lock.LockRecord.State.Granted;
+import io.mirrorctl.dlm.lock.LockRecord.State.Waiting;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Function;
+import java.util.function.Predicate;
+
+/**
+ * The DLM's granting rules, implemented as functions of a lock record. Every operation that makes a
+ * grant possible also performs that grant, so no resulting record contains a request that could be
+ * granted.
+ *
+ * <p>Source: {@code _can_be_granted}, {@code conversion_deadlock_detect}, {@code
+ * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. New requests for
+ * NL never wait, as with {@code DLM_LKF_EXPEDITE}.
+ */
+final class LockGrantRules {
+
+  /** The outcome of an operation. */
+  enum Outcome {
+    GRANTED,
+    QUEUED,
+    BUSY,
+    DEADLOCK,
+    CANCELLED,
+    /** The request to be cancelled was no longer queued. */
+    NOT_QUEUED,
+    RELEASED
+  }
+
+  /**
+   * The result of an operation: the new record and the outcome for the owner. If nothing changed,
+   * the record is the original object.
+   */
+  record Result(LockRecord record, Outcome outcome) {}
+
+  private final LockRecord record;
+  private final List<Entry> entries;
+  private final long millis;
+  private ValueBlock value;
+
+  private LockGrantRules(LockRecord record, long millis) {
+    this.record = record;
+    this.entries = new ArrayList<>(record.entries());
+    this.value = record.value();
+    this.millis = millis;
+  }
+
+  /**
+   * Applies an operation to a lock record. If the record already contains the operation's ID,
+   * nothing changes, and the outcome is derived from the record.
+   *
+   * @param request the operation's ID, which increases with every operation of the owner
+   * @param millis the calendar time; informational
+   */
+  static Result apply(
+      LockRecord record, LockOwner owner, long request, LockRecordOperation op, long millis) {
+    LockGrantRules queue = new LockGrantRules(record, millis);
+    Optional<Entry> before = record.of(owner);
+    Outcome outcome =
+        switch (op) {
+          case LockRecordOperation.Acquire(LockRequest asked) ->
+              queue.ask(owner, before, request, asked);
+          case LockRecordOperation.Cancel _ -> queue.cancel(before, request, Entry::note);
+          case LockRecordOperation.Withdraw(Bytes note) -> queue.cancel(before, request, _ -> note);
+          case LockRecordOperation.Unlock(Optional<Bytes> written) -> queue.unlock(before, written);
+        };
+    return new Result(queue.changed(), outcome);
+  }
+
+  /**
+   * Returns the record without its dead owners. If a dead owner held PW or EX, the value block is
+   * marked as invalid.
+   */
+  static LockRecord purge(LockRecord record, Predicate<LockOwner> dead, long millis) {
+    LockGrantRules queue = new LockGrantRules(record, millis);
+    for (Entry entry : record.entries()) {
+      if (dead.test(entry.owner())) {
+        queue.entries.remove(entry);
+        if (entry.state().heldMode().filter(LockGrantRules::isWriting).isPresent()) {
+          queue.value = queue.value.invalid();
+        }
+      }
+    }
+    queue.grantPending();
+    return queue.changed();
+  }
+
+  /**
+   * Returns whether a conversion between the given modes writes the value block supplied with the
+   * request, according to the DLM's table.
+   */
+  static boolean writes(LockMode held, LockMode granted) {
+    return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
+  }
+
+  /**
+   * Returns whether unlocking from the given mode writes the value block supplied with the request.
+   */
+  static boolean isWriting(LockMode held) {
+    return held == LockMode.PW || held == LockMode.EX;
+  }
+
+  private LockRecord changed() {
+    boolean same = entries.equals(record.entries()) && value.equals(record.value());
+    return same ? record : new LockRecord(record.generation(), value, entries);
+  }
+
+  private Outcome ask(LockOwner owner, Optional<Entry> before, long request, LockRequest asked) {
+    if (before.isPresent() && before.get().request() == request) {
+      return before.get().state() instanceof Granted ? Outcome.GRANTED : Outcome.QUEUED;
+    }
+    return before.isPresent()
+        ? convert(before.get(), request, asked)
+        : begin(new Entry(owner, new Waiting(asked.mode()), request, millis, asked.note()), asked);
+  }
+
+  private Outcome begin(Entry entry, LockRequest asked) {
+    boolean queuesAreEmpty = entries.stream().allMatch(e -> e.state() instanceof Granted);
+    LockMode wanted = asked.mode();
+    if (wanted == LockMode.NL
+        || (queuesAreEmpty && isCompatibleWithOthers(wanted, entry.owner()))) {
+      entries.add(entry.in(new Granted(wanted), millis));
+      return Outcome.GRANTED;
+    }
+    if (asked.noQueue()) {
+      return Outcome.BUSY;
+    }
+    entries.add(entry);
+    return Outcome.QUEUED;
+  }
+
+  private Outcome convert(Entry before, long request, LockRequest asked) {
+    Invariant.check(
+        before.state() instanceof Granted, "%s has a request in progress: %s", asked, before);
+    LockMode held = ((Granted) before.state()).mode();
+    LockMode wanted = asked.mode();
+    if (isCompatibleWithOthers(wanted, before.owner()) && !(asked.behind() && isAnyConverting())) {
+      Entry after = new Entry(before.owner(), new Granted(wanted), request, millis, asked.note());
+      entries.set(entries.indexOf(before), after);
+      if (writes(held, wanted)) {
+        write(asked.value());
+      }
+      grantPending();
+      return Outcome.GRANTED;
+    }
+    if (asked.noQueue()) {
+      return Outcome.BUSY;
+    }
+    if (blocksQueuedConversion(held)) {
+      return Outcome.DEADLOCK;
+    }
+    entries.remove(before);
+    entries.add(
+        new Entry(before.owner(), new Converting(held, wanted), request, millis, asked.note()));
+    return Outcome.QUEUED;
+  }
+
+  private Outcome cancel(Optional<Entry> before, long request, Function<Entry, Bytes> note) {
+    if (before.isEmpty() || before.get().request() == request) {
+      return Outcome.CANCELLED;
+    }
+    Entry entry = before.get();
+    switch (entry.state()) {
+      case Granted _ -> {
+        return Outcome.NOT_QUEUED;
+      }
+      case Converting(LockMode held, LockMode _) ->
+          entries.set(
+              entries.indexOf(entry),
+              new Entry(entry.owner(), new Granted(held), request, millis, note.apply(entry)));
+      case Waiting _ -> entries.remove(entry);
+    }
+    grantPending();
+    return Outcome.CANCELLED;
+  }
+
+  private Outcome unlock(Optional<Entry> before, Optional<Bytes> written) {
+    if (before.isPresent()) {
+      entries.remove(before.get());
+      if (before.get().state().heldMode().filter(LockGrantRules::isWriting).isPresent()) {
+        write(written);
+      }
+      grantPending();
+    }
+    return Outcome.RELEASED;
+  }
+
+  private void write(Optional<Bytes> written) {
+    written.ifPresent(content -> value = new ValueBlock(content, true));
+  }
+
+  /**
+   * Returns whether the mode is compatible with the modes that all other owners hold, including
+   * owners that are converting.
+   */
+  private boolean isCompatibleWithOthers(LockMode wanted, LockOwner owner) {
+    return entries.stream()
+        .filter(entry -> !entry.owner().equals(owner))
+        .flatMap(entry -> entry.state().heldMode().stream())
+        .allMatch(wanted::isCompatibleWith);
+  }
+
+  /**
+   * Returns whether the held mode blocks another owner's queued conversion. If so, the holder's own
+   * conversion would deadlock if it queued behind that conversion.
+   */
+  private boolean blocksQueuedConversion(LockMode held) {
+    return entries.stream()
+        .anyMatch(entry ->
+            entry.state() instanceof Converting(LockMode _, LockMode wanted)
+                && !wanted.isCompatibleWith(held));
+  }
+
+  private boolean isAnyConverting() {
+    return entries.stream().anyMatch(entry -> entry.state() instanceof Converting);
+  }
+
+  private void grantPending() {
+    boolean conversionsAreServed = grantFromFront(Converting.class);
+    if (conversionsAreServed) {
+      grantFromFront(Waiting.class);
+    }
+  }
+
+  /** Grants requests from the front of a queue, and returns whether the queue is now empty. */
+  private boolean grantFromFront(Class<? extends State> queue) {
+    for (int i = 0; i < entries.size(); i++) {
+      Entry entry = entries.get(i);
+      if (queue.isInstance(entry.state())) {
+        LockMode wanted = entry.state().wantedMode().orElseThrow();
+        if (!isCompatibleWithOthers(wanted, entry.owner())) {
+          return false;
+        }
+        entries.set(i, entry.in(new Granted(wanted), millis));
+      }
+    }
+    return true;
+  }
+}

@@ -1,0 +1,33 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.Optional;
+
+/** An operation that an owner applies to a lock record. */
+sealed interface LockRecordOperation {
+  /** Requests a mode, either as a new request or as a conversion. */
+  record Acquire(LockRequest request) implements LockRecordOperation {
+    /**
+     * Returns a copy of this request that is queued, rather than refused, if it cannot be granted
+     * immediately.
+     */
+    Acquire waiting() {
+      return new Acquire(
+          new LockRequest(
+              request.mode(), request.value(), request.note(), false, request.behind()));
+    }
+  }
+
+  /** Cancels the queued request. The note of a conversion stays in the entry. */
+  record Cancel() implements LockRecordOperation {}
+
+  /**
+   * Withdraws a request that was queued only to learn whether the lock is in use.
+   *
+   * @param note the note to restore after a conversion, which is the note from before the request
+   */
+  record Withdraw(Bytes note) implements LockRecordOperation {}
+
+  /** Releases the lock and removes the owner's entry. */
+  record Unlock(Optional<Bytes> value) implements LockRecordOperation {}
+}

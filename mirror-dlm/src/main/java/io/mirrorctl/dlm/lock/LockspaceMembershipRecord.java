@@ -1,0 +1,232 @@
+package io.mirrorctl.dlm.lock;
+
+import com.google.common.collect.ImmutableSortedMap;
+import com.google.common.collect.ImmutableSortedSet;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.function.LongPredicate;
+import java.util.stream.IntStream;
+
+/**
+ * The stored view of a lockspace: its members and its recent history. Only the methods of this
+ * record derive the next view.
+ *
+ * @param generation a counter that increases by one with every change to the slots
+ * @param dying the slots whose members are dead and whose locks are being purged; while this set is
+ *     not empty, no other change is allowed
+ * @param log the events of the last {@link #LOG_GENERATIONS} generations, in order
+ */
+record LockspaceMembershipRecord(
+    long generation,
+    List<SlotState> slots,
+    Set<Integer> dying,
+    Map<String, String> parameters,
+    List<Event> log) {
+
+  /**
+   * The number of generations that the log covers. A member that has missed more generations cannot
+   * report their events to its listener, and halts.
+   */
+  static final int LOG_GENERATIONS = 64;
+
+  /** The type of a slot event. */
+  enum Kind {
+    JOINED,
+    /** The member left, and its slot became free. */
+    LEFT,
+    /** The member left, and its slot needs a takeover. */
+    LEFT_WITH_WORK,
+    DIED,
+    FREED
+  }
+
+  /** A change to a slot, together with the node that held the slot. */
+  record Event(long generation, Kind kind, int slot, int node, long incarnation) {}
+
+  LockspaceMembershipRecord {
+    slots = List.copyOf(slots);
+    dying = ImmutableSortedSet.copyOf(dying);
+    parameters = ImmutableSortedMap.copyOf(parameters);
+    log = List.copyOf(log);
+  }
+
+  /** Returns the view of a lockspace that no node has joined yet. */
+  static LockspaceMembershipRecord first(LockspaceSettings settings) {
+    return new LockspaceMembershipRecord(
+        0,
+        Collections.nCopies(settings.slots(), new SlotState.Free()),
+        Set.of(),
+        settings.parameters(),
+        List.of());
+  }
+
+  /**
+   * Returns whether the lockspace has no live member, in which case the settings that the former
+   * members agreed on no longer apply.
+   */
+  boolean isDeserted(LongPredicate isGone) {
+    return slots.stream()
+        .noneMatch(
+            slot -> slot instanceof SlotState.Member member && !isGone.test(member.incarnation()));
+  }
+
+  /**
+   * Returns a copy of this view with the settings of the next node to join. This method may be
+   * called only while the lockspace has no members. Slots that need a takeover keep that state if
+   * they exist under the new slot count.
+   */
+  LockspaceMembershipRecord withSettings(LockspaceSettings settings) {
+    List<SlotState> next = new ArrayList<>(first(settings).slots());
+    for (int slot = 0; slot < Math.min(next.size(), slots.size()); slot++) {
+      next.set(slot, slots.get(slot));
+    }
+    return new LockspaceMembershipRecord(
+        generation, next, Set.of(), settings.parameters(), List.of());
+  }
+
+  boolean isRecovering() {
+    return !dying.isEmpty();
+  }
+
+  /** Returns the slot of the member with the given incarnation. */
+  OptionalInt slotOf(long incarnation) {
+    for (int slot = 0; slot < slots.size(); slot++) {
+      if (slots.get(slot) instanceof SlotState.Member member
+          && member.incarnation() == incarnation) {
+        return OptionalInt.of(slot);
+      }
+    }
+    return OptionalInt.empty();
+  }
+
+  OptionalInt lowestFree() {
+    int slot = slots.indexOf(new SlotState.Free());
+    return slot < 0 ? OptionalInt.empty() : OptionalInt.of(slot);
+  }
+
+  /** Returns the slot that has been waiting longest for a takeover. */
+  OptionalInt longestWaiting() {
+    return IntStream.range(0, slots.size())
+        .filter(slot -> slots.get(slot) instanceof SlotState.NeedsTakeover)
+        .boxed()
+        .min(
+            Comparator.comparingLong(
+                slot -> ((SlotState.NeedsTakeover) slots.get(slot)).generation()))
+        .map(OptionalInt::of)
+        .orElse(OptionalInt.empty());
+  }
+
+  /**
+   * Returns the slots of the members whose incarnation has ended, including the slots that are
+   * being purged.
+   */
+  Set<Integer> dead(LongPredicate isGone) {
+    ImmutableSortedSet.Builder<Integer> dead = ImmutableSortedSet.naturalOrder();
+    for (int slot = 0; slot < slots.size(); slot++) {
+      if (slots.get(slot) instanceof SlotState.Member member
+          && (dying.contains(slot) || isGone.test(member.incarnation()))) {
+        dead.add(slot);
+      }
+    }
+    return dead.build();
+  }
+
+  /** Returns whether the locks of the given owner are being purged. */
+  boolean isDying(LockOwner owner) {
+    return dying.contains(owner.slot())
+        && slots.get(owner.slot()) instanceof SlotState.Member member
+        && member.incarnation() == owner.incarnation();
+  }
+
+  LockspaceMembershipRecord joined(int slot, int node, long incarnation) {
+    return with(slot, new SlotState.Member(node, incarnation), Kind.JOINED, node, incarnation);
+  }
+
+  LockspaceMembershipRecord left(int slot, Lockspace.Leaving how) {
+    SlotState.Member member = (SlotState.Member) slots.get(slot);
+    return switch (how) {
+      case CLEAN ->
+          with(slot, new SlotState.Free(), Kind.LEFT, member.node(), member.incarnation());
+      case NEEDS_TAKEOVER ->
+          with(
+              slot,
+              needsTakeover(member),
+              Kind.LEFT_WITH_WORK,
+              member.node(),
+              member.incarnation());
+    };
+  }
+
+  LockspaceMembershipRecord freed(int slot) {
+    SlotState.NeedsTakeover last = (SlotState.NeedsTakeover) slots.get(slot);
+    return with(slot, new SlotState.Free(), Kind.FREED, last.node(), last.incarnation());
+  }
+
+  /**
+   * Returns whether the member in the given slot is the only member. Dead members that are being
+   * purged still count as members.
+   */
+  boolean isAlone(int slot) {
+    return IntStream.range(0, slots.size())
+        .noneMatch(other -> other != slot && slots.get(other) instanceof SlotState.Member);
+  }
+
+  /**
+   * Returns this view with the parameter set to the given text, or removed if the text is absent.
+   */
+  LockspaceMembershipRecord withParameter(String parameter, Optional<String> text) {
+    Map<String, String> next = new HashMap<>(parameters);
+    next.remove(parameter);
+    text.ifPresent(value -> next.put(parameter, value));
+    return new LockspaceMembershipRecord(generation, slots, dying, next, log);
+  }
+
+  /**
+   * Returns this view with the given slots marked as dying. Lock activity is suspended until {@link
+   * #recovered}.
+   */
+  LockspaceMembershipRecord recovering(Set<Integer> dead) {
+    return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
+  }
+
+  /** Returns the view that follows once the locks of the dying members have been purged. */
+  LockspaceMembershipRecord recovered() {
+    List<SlotState> next = new ArrayList<>(slots);
+    List<Event> events = new ArrayList<>();
+    for (int slot : dying) {
+      SlotState.Member member = (SlotState.Member) slots.get(slot);
+      next.set(slot, needsTakeover(member));
+      events.add(new Event(generation + 1, Kind.DIED, slot, member.node(), member.incarnation()));
+    }
+    return next(next, events);
+  }
+
+  private SlotState needsTakeover(SlotState.Member member) {
+    return new SlotState.NeedsTakeover(member.node(), member.incarnation(), generation + 1);
+  }
+
+  private LockspaceMembershipRecord with(
+      int slot, SlotState state, Kind kind, int node, long incarnation) {
+    List<SlotState> next = new ArrayList<>(slots);
+    next.set(slot, state);
+    return next(next, List.of(new Event(generation + 1, kind, slot, node, incarnation)));
+  }
+
+  private LockspaceMembershipRecord next(List<SlotState> next, List<Event> events) {
+    List<Event> kept = new ArrayList<>(log);
+    kept.removeIf(event -> event.generation() + LOG_GENERATIONS <= generation + 1);
+    kept.addAll(events);
+    return new LockspaceMembershipRecord(generation + 1, next, Set.of(), parameters, kept);
+  }
+
+  LockspaceView toView() {
+    return new LockspaceView(generation, slots);
+  }
+}

@@ -1,0 +1,23 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.dlm.store.Store;
+import java.time.Duration;
+import java.util.concurrent.CompletionStage;
+
+/**
+ * A factory for sessions with the servers of the store. The implementation decides how to connect.
+ */
+@FunctionalInterface
+public interface CoordinationStoreConnector {
+  /**
+   * Opens a new session whose futures complete, and whose changes are reported, on the loop of this
+   * node's membership.
+   *
+   * @param sessionTimeout the timeout to request; the timeout that the servers grant takes
+   *     precedence
+   * @return a stage that fails with {@link io.mirrorctl.dlm.store.StoreException} if no session can
+   *     be opened. If a retry would also fail, the exception is of a permanent kind, and the join
+   *     fails. Otherwise, this method is called again until the join times out
+   */
+  CompletionStage<Store> connect(Duration sessionTimeout);
+}

@@ -1,0 +1,139 @@
+package io.mirrorctl.dlm.member;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.dlm.member.ClusterView.MemberEvent;
+import io.mirrorctl.dlm.member.MembershipViewEntry.Vote;
+import java.util.LinkedHashSet;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.function.Consumer;
+import java.util.function.Function;
+
+/**
+ * The component that performs this node's work in each stage of a regroup, one stage at a time.
+ * Each membership change in a view is reported once, in the order of the view, no matter how often
+ * the regroup restarts.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class MembershipChangeStageRunner {
+  private final Incarnation self;
+  private final MembershipListener listener;
+  private final IoHoldTracker gate;
+  private final FailStopEventLoop loop;
+  private final TimeLimitedArbiterClient arbitration;
+  private final Consumer<ClusterView> adoptView;
+  private final Function<ClusterView, ClusterInfo> info;
+  private final Set<MemberEvent> reported = new LinkedHashSet<>();
+  private CompletionStage<Void> settled = CompletableFuture.completedFuture(null);
+  private boolean begun;
+
+  /**
+   * Creates the stage runner for one incarnation.
+   *
+   * @param goBy makes the given view this node's current view
+   * @param info converts a view into the form that the listener receives
+   */
+  MembershipChangeStageRunner(
+      Incarnation self,
+      MembershipListener listener,
+      IoHoldTracker gate,
+      FailStopEventLoop loop,
+      TimeLimitedArbiterClient arbitration,
+      Consumer<ClusterView> goBy,
+      Function<ClusterView, ClusterInfo> info) {
+    this.self = self;
+    this.listener = listener;
+    this.gate = gate;
+    this.loop = loop;
+    this.arbitration = arbitration;
+    this.adoptView = goBy;
+    this.info = info;
+  }
+
+  /**
+   * Performs the work of the view's current stage.
+   *
+   * @return a stage that completes, on any thread, when this node has finished the work
+   */
+  CompletionStage<Vote> run(ClusterView view) {
+    return switch (view.stage()) {
+      case PUT_OFF -> passed(gate.release(HoldCause.REGROUP));
+      case HOLD ->
+          gate.hold(HoldCause.REGROUP).thenComposeAsync(_ -> arbitration.vote(view, self), loop);
+      case NEW_VIEW -> {
+        adoptView.accept(view);
+        yield done();
+      }
+      case CLEAN_UP_1 -> passed(listener.cleanUpFirst(view.dead(), view.epoch()));
+      case CLEAN_UP_2 -> passed(listener.cleanUpSecond(view.dead(), view.epoch()));
+      case SETTLE -> {
+        settled = listener.settle(info.apply(view));
+        yield passed(settled);
+      }
+      case RESUME -> {
+        gate.release(HoldCause.JOINING);
+        yield passed(gate.release(HoldCause.REGROUP));
+      }
+      case TELL -> {
+        reportChanges(view);
+        yield done();
+      }
+      case STABLE -> done();
+    };
+  }
+
+  /** Handles a new view, which may end a wait in the current stage. */
+  void viewChanged(ClusterView newer) {
+    arbitration.viewChanged(newer);
+  }
+
+  /**
+   * Returns a stage that completes, on any thread, when no {@link MembershipListener#settle}
+   * callback is running. Pausing I/O does not stop the I/O of that callback.
+   */
+  CompletionStage<Void> settled() {
+    return settled;
+  }
+
+  private static CompletionStage<Vote> done() {
+    return CompletableFuture.completedFuture(Vote.NONE);
+  }
+
+  private static CompletionStage<Vote> passed(CompletionStage<Void> stage) {
+    return stage.thenApply(_ -> Vote.NONE);
+  }
+
+  private void reportChanges(ClusterView view) {
+    if (!begun) {
+      // Changes that happened before this node joined are not reported.
+      begun = true;
+      view.news().stream().takeWhile(item -> !item.id().equals(self)).forEach(reported::add);
+    }
+    Set<Incarnation> down = new LinkedHashSet<>();
+    for (MemberEvent item : view.news()) {
+      if (reported.add(item)) {
+        switch (item.kind()) {
+          case UP -> {
+            reportNodesDown(down, view.epoch());
+            listener.nodeUp(item.id(), item.epoch());
+          }
+          case LEFT, DIED -> {
+            listener.nodeDown(item.id(), item.kind() == MemberEvent.Kind.LEFT, item.epoch());
+            down.add(item.id());
+          }
+        }
+      }
+    }
+    reportNodesDown(down, view.epoch());
+    reported.retainAll(view.news());
+  }
+
+  private void reportNodesDown(Set<Incarnation> down, long epoch) {
+    if (!down.isEmpty()) {
+      listener.nodesDown(ImmutableSet.copyOf(down), epoch);
+      down.clear();
+    }
+  }
+}

@@ -1,0 +1,118 @@
+package io.mirrorctl.dlm.member;
+
+import java.time.Duration;
+import java.util.Locale;
+import java.util.Optional;
+
+/**
+ * The entry for one member in a view.
+ *
+ * @param session the ID of the store session, by which a member recognizes its own entry
+ * @param timeoutMillis the session timeout that the servers granted when the member joined
+ * @param passed the last stage of the regroup that the member has completed
+ * @param vouched whether an operator has confirmed that the member can no longer write
+ */
+record MembershipViewEntry(
+    Incarnation id,
+    State state,
+    long session,
+    long timeoutMillis,
+    Optional<Stage> passed,
+    Vote vote,
+    boolean vouched) {
+
+  /** The state of a member with respect to regroups. */
+  enum State {
+    /**
+     * The member is joining. The member takes part in the current regroup, and enters the state
+     * {@link #UP} when that regroup has finished.
+     */
+    JOINING,
+    /** The member takes part in regroups. */
+    UP,
+    /**
+     * The member is still in the view, but performs no more I/O and may not take part in regroups.
+     */
+    STOPPING,
+    /**
+     * The member became unreachable after confirming that its I/O was paused, and cannot resume
+     * that I/O. The regroup does not wait for the member, which remains in the view until it is
+     * declared dead.
+     */
+    QUIET,
+    /**
+     * The member has announced that it has left permanently. The next regroup removes it from the
+     * view.
+     */
+    LEFT,
+    /** The member has departed as in {@link #LEFT}, but without cleaning up. */
+    HALTED;
+
+    String word() {
+      return name().toLowerCase(Locale.ROOT);
+    }
+  }
+
+  /** The decision of a member's arbiter in the current regroup. */
+  enum Vote {
+    NONE,
+    WON,
+    LOST
+  }
+
+  static MembershipViewEntry joining(Incarnation id, long session, long timeoutMillis) {
+    return new MembershipViewEntry(
+        id, State.JOINING, session, timeoutMillis, Optional.empty(), Vote.NONE, false);
+  }
+
+  /**
+   * Returns the length of a lease, which is measured from the time at which the last acknowledged
+   * renewal was sent.
+   */
+  static Duration leaseLength(long timeoutMillis) {
+    return Duration.ofMillis(timeoutMillis * 2 / 3);
+  }
+
+  Duration leaseLength() {
+    return leaseLength(timeoutMillis);
+  }
+
+  /** Returns whether the stages of a regroup wait for this member. */
+  boolean takesPart() {
+    return state == State.JOINING || state == State.UP;
+  }
+
+  /** Returns whether this member has announced that it has left or halted. */
+  boolean isOut() {
+    return state == State.LEFT || state == State.HALTED;
+  }
+
+  boolean hasPassed(Stage stage) {
+    return passed.isPresent() && passed.get().covers(stage);
+  }
+
+  MembershipViewEntry at(State other) {
+    return new MembershipViewEntry(id, other, session, timeoutMillis, passed, vote, vouched);
+  }
+
+  MembershipViewEntry past(Stage stage, Vote said) {
+    return new MembershipViewEntry(
+        id,
+        state,
+        session,
+        timeoutMillis,
+        Optional.of(stage),
+        said == Vote.NONE ? vote : said,
+        vouched);
+  }
+
+  /** Returns a copy whose stage and vote are reset for the start of a regroup. */
+  MembershipViewEntry resetForRegroup() {
+    return new MembershipViewEntry(
+        id, state, session, timeoutMillis, Optional.empty(), Vote.NONE, vouched);
+  }
+
+  MembershipViewEntry withFenceConfirmed() {
+    return new MembershipViewEntry(id, state, session, timeoutMillis, passed, vote, true);
+  }
+}

@@ -1,0 +1,52 @@
+package io.mirrorctl.dlm.member;
+
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * A record of a node's earlier incarnations in this process, which tracks when the last I/O request
+ * of each incarnation completed. The node uses this record to confirm that an earlier incarnation
+ * no longer writes, so that no fence agent is needed. The record outlives incarnations, but not the
+ * process.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+public final class PastIncarnationIoTracker {
+  private static final int MAX_INCARNATIONS = 100;
+
+  /**
+   * The key that identifies an incarnation. The session ID distinguishes incarnations that have the
+   * same numbers in different ZooKeeper ensembles.
+   */
+  private record IncarnationKey(Incarnation id, long session) {}
+
+  private final Map<IncarnationKey, CompletableFuture<Void>> ends =
+      new LinkedHashMap<>() {
+        private static final long serialVersionUID = 1;
+
+        @Override
+        protected boolean removeEldestEntry(
+            Map.Entry<IncarnationKey, CompletableFuture<Void>> eldest) {
+          return size() > MAX_INCARNATIONS;
+        }
+      };
+
+  /**
+   * Records that the incarnation starts no more I/O.
+   *
+   * @return a future that the caller must complete when the incarnation has no more I/O in flight
+   */
+  synchronized CompletableFuture<Void> ending(Incarnation id, long session) {
+    return ends.computeIfAbsent(new IncarnationKey(id, session), _ -> new CompletableFuture<>());
+  }
+
+  /**
+   * Returns a future that completes when the member has no more I/O in flight, or empty if the
+   * member is not an earlier incarnation from this process.
+   */
+  synchronized Optional<CompletableFuture<Void>> end(MembershipViewEntry member) {
+    return Optional.ofNullable(ends.get(new IncarnationKey(member.id(), member.session())));
+  }
+}

@@ -1,0 +1,105 @@
+package io.mirrorctl.dlm.member;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.dlm.member.Arbiter.Question;
+import io.mirrorctl.dlm.member.ClusterView.Accusation;
+import io.mirrorctl.dlm.member.MembershipViewEntry.Vote;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.stream.Collectors;
+
+/**
+ * A wrapper that consults this node's arbiter, one question at a time, and applies the time limits
+ * from the settings.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class TimeLimitedArbiterClient {
+  private final Arbiter arbiter;
+  private final FailStopEventLoop loop;
+  private final Duration timeout;
+  private final Duration equaliser;
+
+  /** The vote on the most recent question. */
+  private CompletableFuture<Vote> vote = new CompletableFuture<>();
+
+  private CompletableFuture<Void> mayWin = new CompletableFuture<>();
+  private ClusterView newest = ClusterView.EMPTY;
+
+  TimeLimitedArbiterClient(Arbiter arbiter, FailStopEventLoop loop, MemberSettings settings) {
+    this.arbiter = arbiter;
+    this.loop = loop;
+    this.timeout = settings.arbitrationTimeout();
+    this.equaliser = settings.equaliser();
+  }
+
+  /**
+   * Returns this node's vote in the regroup of the given view. The vote is meaningless if the
+   * regroup has restarted since.
+   */
+  CompletableFuture<Vote> vote(ClusterView view, Incarnation self) {
+    if (!view.arbitrate() || view.epoch() != newest.epoch() || view.isWonBefore()) {
+      return CompletableFuture.completedFuture(Vote.NONE);
+    }
+    var question =
+        new Question(
+            self,
+            ImmutableSet.copyOf(view.ids(MembershipViewEntry::takesPart)),
+            missing(view),
+            view.accusations().stream().map(Accusation::of).collect(Collectors.toUnmodifiableSet()),
+            view.epoch());
+    boolean defends =
+        view.owner().filter(owner -> view.member(owner).isPresent()).map(self::equals).orElse(true);
+    var given = new CompletableFuture<Vote>();
+    var equal = new CompletableFuture<Void>();
+    vote = given;
+    mayWin = equal;
+    if (defends || newest.arbitrationWinner().isPresent()) {
+      equal.complete(null);
+    } else {
+      loop.after(equaliser, () -> equal.complete(null));
+    }
+    var limit = loop.after(timeout, () -> given.complete(Vote.LOST));
+    loop.then(
+        ask(question),
+        (won, failure) -> {
+          if (failure == null && won) {
+            loop.when(equal, _ -> given.complete(Vote.WON));
+          } else {
+            given.complete(Vote.LOST);
+          }
+        });
+    loop.when(given, _ -> limit.cancel());
+    return given;
+  }
+
+  /**
+   * Handles a view change. Ends the equaliser delay, which gives the quorum owner a head start,
+   * once a node has won. Abandons the vote when the regroup restarts.
+   */
+  void viewChanged(ClusterView newer) {
+    if (newer.epoch() != newest.epoch()) {
+      vote.complete(Vote.NONE);
+    } else if (newer.arbitrationWinner().isPresent()) {
+      mayWin.complete(null);
+    }
+    newest = newer;
+  }
+
+  private static Set<Incarnation> missing(ClusterView view) {
+    Set<Incarnation> missing = new HashSet<>(view.dead());
+    missing.addAll(view.ids(m -> m.state() == MembershipViewEntry.State.QUIET));
+    return ImmutableSet.copyOf(missing);
+  }
+
+  private CompletionStage<Boolean> ask(Question question) {
+    try {
+      return arbiter.decide(question);
+    } catch (RuntimeException e) {
+      return CompletableFuture.failedFuture(e);
+    }
+  }
+}

@@ -1,0 +1,55 @@
+package io.mirrorctl.dlm.message;
+
+import io.mirrorctl.dlm.lock.RunOutcome;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.message.BroadcastProtocolLocks.ResourceRequest;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/**
+ * The locking protocol that carries a message from the token holder to the receivers, and their
+ * answers back. An implementation defines which locks are requested in which modes. See the diagram
+ * in docs/protocols/messages.md.
+ */
+interface BroadcastLockProtocol {
+  /**
+   * Returns the lock resource through which this node is notified of messages. While idle, the node
+   * holds this lock in CR mode.
+   */
+  String ownAck();
+
+  /**
+   * Returns the lock requests that publish a message. The requests that make the message readable
+   * come first.
+   */
+  List<ResourceRequest> publish(Bytes value, boolean exclusive);
+
+  /**
+   * Waits until every receiver has answered.
+   *
+   * @param ran the outcome of a batch that ends with the requests from {@link #publish}
+   * @param sequence the sequence number of the message
+   * @param told receives the answers by slot; {@link Answer.Lost#UNTOLD} may be substituted for a
+   *     missing answer
+   */
+  void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);
+
+  /**
+   * Returns the lock requests with which the sender releases its locks on the receivers' resources.
+   */
+  List<ResourceRequest> close();
+
+  /** Reads the message after this node has been notified of it. */
+  void read(Consumer<ValueBlock> told);
+
+  /** Returns the lock requests of a receiver that has processed the message. */
+  List<ResourceRequest> answer(Bytes note);
+
+  /** Returns the lock requests of a receiver that found nothing to process. */
+  List<ResourceRequest> skip();
+
+  /** Returns the resource on which a receiver that has answered waits for the sender to finish. */
+  String waitsOn();
+}

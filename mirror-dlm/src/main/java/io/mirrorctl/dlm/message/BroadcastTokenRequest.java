@@ -1,0 +1,42 @@
+package io.mirrorctl.dlm.message;
+
+import java.util.concurrent.CompletableFuture;
+
+/** One use of the token by this node, from the request for the token until its release. */
+sealed interface BroadcastTokenRequest
+    permits BroadcastTokenRequest.Single,
+        BroadcastTokenRequest.Inspection,
+        ActiveMessageTransaction {
+
+  /** Reports that the request will not be executed. */
+  void notBegun(String reason);
+
+  /** Reports that the channel stopped while the request was being executed. */
+  void lost(String reason);
+
+  /** A request to send one message. */
+  record Single(ClusterMessage message, CompletableFuture<Delivery> delivery)
+      implements BroadcastTokenRequest {
+    @Override
+    public void notBegun(String reason) {
+      delivery.complete(new Delivery.NotSent(reason));
+    }
+
+    @Override
+    public void lost(String reason) {
+      delivery.complete(new Delivery.Lost(reason));
+    }
+  }
+
+  /**
+   * A request that sends no message of its own, and only checks whether a dead sender has left a
+   * partly delivered message.
+   */
+  record Inspection() implements BroadcastTokenRequest {
+    @Override
+    public void notBegun(String reason) {}
+
+    @Override
+    public void lost(String reason) {}
+  }
+}

@@ -1,0 +1,249 @@
+package io.mirrorctl.dlm.record;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.CommitResult.Reason;
+import io.mirrorctl.dlm.store.EntryVersionArithmetic;
+import io.mirrorctl.dlm.store.OutcomeUnknownException;
+import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.dlm.store.StorePath;
+import io.mirrorctl.dlm.store.StoreWatch;
+import io.mirrorctl.dlm.store.WatchDepth;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+
+/**
+ * A collection of named text records of one kind that the nodes of a cluster share. Each record
+ * holds at most {@link #MAX_BYTES} bytes.
+ *
+ * <p>A change succeeds only if the record has the version that the writer expects and the writer is
+ * still in the cluster; one commit checks both conditions. Versions restart when a record is
+ * removed, so a node that removes a record must hold a lock that excludes other writers.
+ *
+ * <p>Threading: methods may be called from any thread. Futures complete, and changes are reported,
+ * on the node's event loop. While the servers are unreachable, all operations wait. Once the
+ * session is lost, all operations fail with a {@link StoreException}.
+ */
+public final class ClusterTextRecordStore {
+  /** The maximum size of a record's text, in bytes of UTF-8. */
+  public static final int MAX_BYTES = 80 << 10;
+
+  private static final String MAGIC = "mirrorctl-record 1 ";
+  private static final Duration RETRY_DELAY = Duration.ofMillis(50);
+
+  private final Lockspace.Node node;
+  private final String parentPath;
+
+  /**
+   * Creates an accessor for the records of one kind.
+   *
+   * @param kind the name of the collection
+   */
+  public ClusterTextRecordStore(Lockspace.Node node, String kind) {
+    this.node = node;
+    this.parentPath = StorePath.entry("/" + kind);
+  }
+
+  private String path(String name) {
+    checkArgument(name.indexOf('/') < 0, "'%s' is not a valid record name", name);
+    return StorePath.entry(parentPath + "/" + name);
+  }
+
+  /** Returns the names of all records, in no particular order. */
+  public CompletableFuture<List<String>> names() {
+    return node.store().children(parentPath);
+  }
+
+  /** Reads a record. The result is empty if the record does not exist. */
+  public CompletableFuture<Optional<ClusterTextRecord>> read(String name) {
+    String path = path(name);
+    return node.store()
+        .read(path)
+        .thenCompose(entry -> {
+          try {
+            return CompletableFuture.completedFuture(
+                entry.isPresent() ? Optional.of(decode(path, entry.get())) : Optional.empty());
+          } catch (StoreException e) {
+            return CompletableFuture.failedFuture(e);
+          }
+        });
+  }
+
+  private static ClusterTextRecord decode(String path, StoreEntry entry) throws StoreException {
+    String text = entry.data().text();
+    int end = text.indexOf('\n');
+    if (!text.startsWith(MAGIC) || end < 0) {
+      throw new StoreException(
+          StoreException.Kind.OTHER_FORMAT,
+          "the record at %s was written by another version of this program; run the same release on all nodes"
+              .formatted(path));
+    }
+    return new ClusterTextRecord(text.substring(end + 1), entry.version());
+  }
+
+  /**
+   * Writes a record.
+   *
+   * @param expected the version to replace, or empty if the record must not exist yet
+   * @throws IllegalArgumentException if the text is too long
+   */
+  public CompletableFuture<RecordUpdateResult> put(String name, String text, OptionalInt expected) {
+    int bytes = text.getBytes(StandardCharsets.UTF_8).length;
+    checkArgument(
+        bytes <= MAX_BYTES,
+        "the record %s would have %s bytes, and at most %s are possible",
+        name,
+        bytes,
+        MAX_BYTES);
+    String path = path(name);
+    String mark = MAGIC + node.env().randomUuid() + "\n";
+    Bytes data = Bytes.utf8(mark + text);
+    StoreOp change =
+        expected.isPresent()
+            ? new StoreOp.Put(path, data, expected.getAsInt())
+            : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
+    int next = EntryVersionArithmetic.next(expected.orElse(EntryVersionArithmetic.NONE));
+    return new Commit(change, next, mark).run();
+  }
+
+  /** Removes a record if it has the expected version. */
+  public CompletableFuture<RecordUpdateResult> remove(String name, int expected) {
+    return new Commit(new StoreOp.Delete(path(name), expected), expected, "").run();
+  }
+
+  /**
+   * Runs a task whenever a record may have changed. The watch is active from the completion of the
+   * returned future until it is closed.
+   */
+  public CompletableFuture<StoreWatch> watch(Runnable task) {
+    node.store()
+        .onSession(event -> {
+          if (event == SessionEvent.RECONNECTED) {
+            task.run();
+          }
+        });
+    return node.store().watch(parentPath, WatchDepth.SUBTREE, _ -> task.run());
+  }
+
+  /** One change to a record, which is retried until its outcome is known. */
+  private final class Commit {
+    private final StoreOp change;
+    private final int next;
+    private final String mark;
+    private final CompletableFuture<RecordUpdateResult> outcome = new CompletableFuture<>();
+
+    /** Whether a response was lost, in which case the change may already have been committed. */
+    private boolean mayBeDone;
+
+    /**
+     * Creates a change that has not been submitted yet.
+     *
+     * @param next the version that the change produces
+     * @param mark a prefix that uniquely identifies the data that this change writes
+     */
+    Commit(StoreOp change, int next, String mark) {
+      this.change = change;
+      this.next = next;
+      this.mark = mark;
+    }
+
+    CompletableFuture<RecordUpdateResult> run() {
+      submit();
+      return outcome;
+    }
+
+    private void submit() {
+      commit(List.of(node.standing().check(), change), this::answered);
+    }
+
+    private void commit(List<StoreOp> ops, Consumer<CommitResult> then) {
+      BackgroundTasks.onCompletion(
+          node.store().commit(ops),
+          (result, failure) -> {
+            if (failure == null) {
+              then.accept(result);
+            } else if (OutcomeUnknownException.isCauseOf(failure)) {
+              // Retry the commit. Once the retry has received its response, the first attempt can
+              // no longer take effect.
+              mayBeDone = true;
+              var _ = node.loop().after(RETRY_DELAY, this::submit);
+            } else {
+              outcome.completeExceptionally(failure);
+            }
+          });
+    }
+
+    private void answered(CommitResult result) {
+      switch (result) {
+        case CommitResult.Committed _ -> outcome.complete(new RecordUpdateResult.Done(next));
+        case CommitResult.Refused(int index, Reason reason) -> {
+          if (mayBeDone) {
+            checkAlreadyCommitted(index, reason);
+          } else {
+            refused(index, reason);
+          }
+        }
+      }
+    }
+
+    private void refused(int index, Reason reason) {
+      if (index == 0) {
+        node.standing()
+            .membershipRevoked("a change of record %s was refused".formatted(change.path()));
+        outcome.complete(new RecordUpdateResult.Over());
+      } else if (reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
+        createParent();
+      } else {
+        outcome.complete(new RecordUpdateResult.Outdated());
+      }
+    }
+
+    /**
+     * Creates the parent entry for the first record of this kind. It is harmless if another node
+     * creates the entry concurrently.
+     */
+    private void createParent() {
+      commit(
+          List.of(
+              node.standing().check(),
+              new StoreOp.Create(parentPath, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT)),
+          _ -> submit());
+    }
+
+    /**
+     * Checks whether the change was refused only because an earlier attempt had already committed
+     * it.
+     */
+    private void checkAlreadyCommitted(int index, Reason reason) {
+      BackgroundTasks.onCompletion(
+          node.store().read(change.path()),
+          (entry, failure) -> {
+            if (failure != null) {
+              outcome.completeExceptionally(failure);
+            } else if (isShownBy(entry)) {
+              outcome.complete(new RecordUpdateResult.Done(next));
+            } else {
+              refused(index, reason);
+            }
+          });
+    }
+
+    private boolean isShownBy(Optional<StoreEntry> entry) {
+      return change instanceof StoreOp.Delete
+          ? entry.isEmpty()
+          : entry.filter(now -> now.data().text().startsWith(mark)).isPresent();
+    }
+  }
+}

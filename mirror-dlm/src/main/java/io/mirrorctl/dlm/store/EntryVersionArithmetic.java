@@ -1,0 +1,36 @@
+package io.mirrorctl.dlm.store;
+
+/**
+ * Arithmetic on the versions of entries.
+ *
+ * <p>A version is ZooKeeper's 32-bit change counter. The counter becomes negative after 2^31
+ * changes, and eventually wraps around to 0. A store skips -1, because ZooKeeper treats an expected
+ * version of -1 as "any version", which would make a conditional write unconditional.
+ */
+public final class EntryVersionArithmetic {
+  /** The only value that is never the version of an entry. */
+  public static final int NONE = -1;
+
+  /** The last version before the counter returns to 0. */
+  public static final int LAST = -2;
+
+  private EntryVersionArithmetic() {}
+
+  /** Returns the version after one change. Creating an entry changes {@link #NONE} to 0. */
+  public static int next(int version) {
+    return version == LAST ? 0 : version + 1;
+  }
+
+  /**
+   * Returns whether {@code version} precedes {@code other}, assuming that they are fewer than 2^31
+   * changes apart. {@link #NONE} precedes all versions.
+   */
+  public static boolean isBefore(int version, int other) {
+    return other != NONE && (version == NONE || version - other < 0);
+  }
+
+  /** Returns the number of changes since the version was last 0. */
+  public static long changes(int version) {
+    return Integer.toUnsignedLong(version);
+  }
+}

@@ -1,0 +1,67 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import io.mirrorctl.dlm.log.DlmLogger;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.System.Logger.Level;
+import javax.security.sasl.SaslException;
+import org.apache.zookeeper.server.quorum.QuorumPeer;
+import org.apache.zookeeper.server.quorum.Vote;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A ZooKeeper server that does not vote with an empty data directory, unless the whole ensemble is
+ * new.
+ *
+ * <p>A reinstalled server has lost the transactions that it acknowledged. If the reinstalled server
+ * formed a majority with a lagging server, the ensemble would discard those transactions. A server
+ * without data therefore abstains until the other servers have elected a leader and it has
+ * synchronized with that leader.
+ *
+ * <p>ZooKeeper already ignores the vote of a server whose last transaction ID is -1, but it relies
+ * on the operator to say whether an ensemble is new. This class infers whether the ensemble is new
+ * from the elected candidate's last transaction ID.
+ */
+final class DataLossGuardedQuorumPeer extends QuorumPeer {
+  private static final System.Logger LOG = DlmLogger.of(DataLossGuardedQuorumPeer.class);
+
+  /** The first transaction of the first epoch. */
+  private static final long FIRST_ZXID = (1L << 32) + 1;
+
+  private volatile boolean abstaining;
+
+  DataLossGuardedQuorumPeer() throws SaslException {}
+
+  /** Receives the result of each election, before this server contacts the leader. */
+  @Override
+  public synchronized void setCurrentVote(@Nullable Vote elected) {
+    if (elected != null
+        && !abstaining
+        && elected.getZxid() >= FIRST_ZXID
+        && hasNeverSynchronized()) {
+      abstaining = true;
+      LOG.log(
+          Level.WARNING,
+          "this ZooKeeper server has no data yet; it joins as soon as the other servers form a majority without it");
+      throw new IllegalStateException("repeating the election without this server's vote");
+    }
+    super.setCurrentVote(elected);
+  }
+
+  @Override
+  public long getLastLoggedZxid() {
+    return isAbstaining() && getPeerState() == ServerState.LOOKING ? -1 : super.getLastLoggedZxid();
+  }
+
+  boolean isAbstaining() {
+    return abstaining && hasNeverSynchronized();
+  }
+
+  private boolean hasNeverSynchronized() {
+    try {
+      return getCurrentEpoch() == 0;
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+}

@@ -1,0 +1,98 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.WatchDepth;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import org.apache.zookeeper.AddWatchMode;
+import org.apache.zookeeper.AsyncCallback.VoidCallback;
+import org.apache.zookeeper.WatchedEvent;
+import org.apache.zookeeper.Watcher;
+
+/**
+ * The table of a session's watches. The servers keep one watch for each path and depth, regardless
+ * of the number of listeners. Listeners must share a watch, because ZooKeeper's client can remove
+ * one of several watchers from a path only locally, and the servers would keep sending events.
+ *
+ * <p>Threading: the table is confined to the event loop.
+ */
+final class ZooKeeperWatchRegistry {
+  private record Key(String path, WatchDepth depth) {}
+
+  /** The watcher that is shared by all listeners for one path and depth. */
+  private final class Shared implements Watcher {
+    private final List<Consumer<StoreChangeEvent>> listeners = new ArrayList<>();
+
+    /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
+    @Override
+    public void process(WatchedEvent event) {
+      change(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
+    }
+
+    private void notifyListeners(StoreChangeEvent change) {
+      List.copyOf(listeners).forEach(told -> told.accept(change));
+    }
+  }
+
+  private final ZooKeeperSessionHandle session;
+  private final RootZnode root;
+  private final Loop loop;
+  private final Map<Key, Shared> shared = new HashMap<>();
+
+  ZooKeeperWatchRegistry(ZooKeeperSessionHandle session, RootZnode root, Loop loop) {
+    this.session = session;
+    this.root = root;
+    this.loop = loop;
+  }
+
+  /**
+   * Adds a listener, which is notified as soon as the watch has been {@link #register registered}.
+   */
+  void add(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
+    shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
+  }
+
+  /** Registers the watch with the servers. */
+  void register(String path, WatchDepth depth, VoidCallback answered) {
+    AddWatchMode mode =
+        switch (depth) {
+          case ENTRY -> AddWatchMode.PERSISTENT;
+          case SUBTREE -> AddWatchMode.PERSISTENT_RECURSIVE;
+        };
+    session.addWatch(root.znode(path), shared.get(new Key(path, depth)), mode, answered);
+  }
+
+  /**
+   * Removes a listener. Removing the last listener of a path removes the path's watches from the
+   * servers. Servers before 3.9 cannot remove the watch for a single depth.
+   */
+  void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
+    var key = new Key(path, depth);
+    Shared watch = shared.get(key);
+    if (watch != null && watch.listeners.remove(listener) && watch.listeners.isEmpty()) {
+      shared.remove(key);
+      if (shared.keySet().stream().noneMatch(other -> other.path.equals(path))) {
+        session.removeWatches(root.znode(path));
+      }
+    }
+  }
+
+  private Optional<StoreChangeEvent> change(WatchedEvent event) {
+    return switch (event.getType()) {
+      case NodeCreated -> change(event, StoreChangeEvent.Kind.CREATED);
+      case NodeDataChanged -> change(event, StoreChangeEvent.Kind.CHANGED);
+      case NodeDeleted -> change(event, StoreChangeEvent.Kind.DELETED);
+      default -> Optional.empty();
+    };
+  }
+
+  private Optional<StoreChangeEvent> change(WatchedEvent event, StoreChangeEvent.Kind kind) {
+    String entry = root.entry(event.getPath());
+    return entry.equals("/") ? Optional.empty() : Optional.of(new StoreChangeEvent(entry, kind));
+  }
+}

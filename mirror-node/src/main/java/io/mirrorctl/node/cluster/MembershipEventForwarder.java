@@ -1,0 +1,177 @@
+package io.mirrorctl.node.cluster;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.HaltCode;
+import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.dlm.member.Incarnation;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentSkipListSet;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+import java.util.function.IntFunction;
+
+/**
+ * The listener for one incarnation of the node. The listener forwards the incarnation's events in
+ * the order in which they occurred.
+ */
+final class MembershipEventForwarder implements ClusterNode.Listener {
+  private static final Set<HaltCode> EXPULSION_CODES =
+      Sets.immutableEnumSet(
+          HaltCode.SESSION_LOST, HaltCode.EJECTED, HaltCode.REMOVED, HaltCode.OVERTURNED);
+
+  private final String self;
+  private final IntFunction<String> names;
+  private final IntFunction<String> newcomers;
+  private final Consumer<Incarnation> deaths;
+  private final Consumer<ClusterEvent> events;
+  private final Executor sequence;
+  private final CompletableFuture<String> halted = new CompletableFuture<>();
+  private final Env env;
+  private boolean held;
+
+  /** The dead nodes that prevent this node from joining. */
+  private final Set<String> unfenced = new ConcurrentSkipListSet<>();
+
+  private volatile boolean joined;
+  private volatile Optional<HaltCode> code = Optional.empty();
+
+  /** The cause and start time of the current I/O pause. */
+  private volatile Optional<Held> hold = Optional.empty();
+
+  private record Held(HoldCause cause, long sinceMillis) {}
+
+  /**
+   * Creates the listener.
+   *
+   * @param names returns a node's name for its number; may block
+   * @param newcomers returns the name of a node that has just joined; may block
+   * @param deaths is notified when a node has died; may block
+   * @param sequence the executor on which events are delivered
+   */
+  MembershipEventForwarder(
+      String self,
+      IntFunction<String> names,
+      IntFunction<String> newcomers,
+      Consumer<Incarnation> deaths,
+      Consumer<ClusterEvent> events,
+      Executor sequence,
+      Env env) {
+    this.env = env;
+    this.self = self;
+    this.names = names;
+    this.newcomers = newcomers;
+    this.deaths = deaths;
+    this.events = events;
+    this.sequence = sequence;
+  }
+
+  /**
+   * Returns a future that completes with the reason when the incarnation ends without leaving the
+   * cluster cleanly.
+   */
+  CompletableFuture<String> halted() {
+    return halted;
+  }
+
+  /** Returns whether the incarnation ended because this node lost an arbitration. */
+  boolean hasLostArbitration() {
+    return code.equals(Optional.of(HaltCode.ARBITRATION_LOST));
+  }
+
+  /**
+   * Returns whether the incarnation ended because its session expired or the other nodes continued
+   * without this node.
+   */
+  boolean wasExpelled() {
+    return code.filter(EXPULSION_CODES::contains).isPresent();
+  }
+
+  void joined() {
+    joined = true;
+  }
+
+  /**
+   * Returns the exception for a failed join. If unfenced dead nodes blocked the join, the message
+   * includes advice on how to proceed.
+   */
+  IOException notJoined(IOException failure) {
+    return unfenced.isEmpty()
+        ? failure
+        : new IOException(
+            ("%s; first start a node that has --fence, or, if you are certain that %s"
+                    + " can no longer write, start this node once with --fence exec:true")
+                .formatted(failure.getMessage(), String.join(" and ", unfenced)),
+            failure);
+  }
+
+  /** Returns the reason why I/O is paused, or empty if I/O is not paused. */
+  Optional<ClusterSnapshot.Hold> hold() {
+    return hold.map(now -> new ClusterSnapshot.Hold(now.cause(), env.millis() - now.sinceMillis()));
+  }
+
+  @Override
+  public void nodeUp(Incarnation node) {
+    sequence.execute(() -> events.accept(ClusterEvent.nodeUp(newcomers.apply(node.node()))));
+  }
+
+  @Override
+  public void nodeDown(Incarnation node, boolean clean) {
+    sequence.execute(() -> {
+      events.accept(ClusterEvent.nodeDown(names.apply(node.node()), clean));
+      if (!clean) {
+        deaths.accept(node);
+      }
+    });
+  }
+
+  @Override
+  public void unfenced(Incarnation node, String why) {
+    sequence.execute(() -> {
+      String name = names.apply(node.node());
+      String advice = ClusterMembers.manualFencingAdvice(name);
+      if (!joined) {
+        unfenced.add(name);
+        advice += " on a node that is up";
+      }
+      events.accept(ClusterEvent.unfenced(name, why, advice));
+    });
+  }
+
+  @Override
+  public void ioHeld(Optional<HoldCause> cause) {
+    hold = cause.map(why -> new Held(why, env.millis()));
+    if (cause.filter(c -> c == HoldCause.JOINING || c == HoldCause.LEAVING).isPresent()) {
+      return; // An I/O pause is expected while the node is joining or leaving.
+    }
+    sequence.execute(() -> {
+      if (cause.isPresent()) {
+        held = true;
+        boolean lease = cause.get() == HoldCause.LEASE;
+        String why =
+            lease
+                ? "paused I/O because ZooKeeper has not renewed the lease"
+                : "paused I/O while the nodes agree on the membership";
+        events.accept(ClusterEvent.ioHeld(self, why, lease));
+      } else if (held) {
+        held = false;
+        events.accept(ClusterEvent.ioResumed(self));
+      }
+    });
+  }
+
+  @Override
+  public void halted(HaltCode code, String reason) {
+    this.code = Optional.of(code);
+    halted.complete(reason);
+  }
+
+  @Override
+  public void fellOut(HaltCode code, String reason) {
+    halted(code, reason);
+  }
+}

@@ -1,0 +1,302 @@
+package io.mirrorctl.node.cluster;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Diagnostics;
+import io.mirrorctl.dlm.store.SessionLostException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.node.answer.CommandException;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * The component that starts the successive incarnations of this node. It also keeps the state that
+ * outlasts an incarnation: the node's number and the names of all nodes. The caller that obtains an
+ * incarnation is responsible for ending it.
+ *
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
+ * the other methods are thread-safe.
+ */
+final class NodeIncarnationStarter {
+  private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
+
+  /**
+   * The delays between attempts to rejoin. The longest delay is well within the grace period after
+   * which the other nodes fence this node.
+   */
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
+
+  /** A new incarnation that has joined the cluster. */
+  record Joined(ClusterNode node, MembershipEventForwarder life) {}
+
+  private final ClusterConfig config;
+  private final Env env;
+  private final Consumer<ClusterEvent> events;
+  private final Executor sequence;
+  private final ClusterJoiner entry;
+  private final NodeNameCache names = new NodeNameCache();
+  private volatile int number;
+
+  /**
+   * Whether this node may rejoin without asking the arbiter. False after a lost arbitration, until
+   * the arbiter lets this node join again.
+   */
+  private boolean mayReturn = true;
+
+  /**
+   * Creates the starter.
+   *
+   * @param sequence the executor on which events are delivered
+   */
+  NodeIncarnationStarter(
+      ClusterConfig config,
+      ClusterNode.Self self,
+      ZooKeeperOptions servers,
+      Env env,
+      Consumer<ClusterEvent> events,
+      Executor sequence) {
+    this.config = config;
+    this.env = env;
+    this.events = events;
+    this.sequence = sequence;
+
+    this.entry = new ClusterJoiner(config, servers, self, env);
+  }
+
+  /**
+   * Makes one attempt to join.
+   *
+   * @param unwanted polled periodically; the join fails once it returns true
+   * @throws MembershipLostException if the node lost its membership again and a retry may succeed
+   * @throws IOException if the node cannot join; the message says why
+   */
+  Joined first(BooleanSupplier unwanted) throws IOException {
+    try {
+      return begin(unwanted);
+    } catch (CommandException | InterruptedIOException e) {
+      throw e;
+    } catch (MembershipLostException e) {
+      throw new MembershipLostException(notIn(e.getMessage()), e);
+    } catch (IOException e) {
+      throw new IOException(notIn(e.getMessage()), e);
+    }
+  }
+
+  /**
+   * Retries until the node has rejoined the cluster. Returns empty if {@code end} completes first.
+   *
+   * @param lost whether this node lost an arbitration, so that the arbiter must be asked first
+   */
+  Optional<Joined> next(boolean lost, CompletableFuture<?> end) {
+    Duration pause = BACKOFF.first();
+    mayReturn = !lost;
+    String logged = "";
+    while (!waitUnlessEnded(pause.toMillis(), end)) {
+      pause = BACKOFF.after(pause);
+      try {
+        if (!mayReturn) {
+          entry.askToReturn(end::isDone);
+          mayReturn = true;
+        }
+        return Optional.of(begin(end::isDone));
+      } catch (IOException e) {
+        String why = notIn(e.getMessage());
+        if (!end.isDone() && !why.equals(logged)) {
+          LOG.log(Level.WARNING, why);
+          logged = why;
+        }
+      }
+    }
+    return Optional.empty();
+  }
+
+  /**
+   * Waits for the given time or until {@code end} completes. Returns whether {@code end} has
+   * completed.
+   */
+  private static boolean waitUnlessEnded(long millis, CompletableFuture<?> end) {
+    var pause =
+        new CompletableFuture<Void>().completeOnTimeout(null, millis, TimeUnit.MILLISECONDS);
+    CompletableFuture.anyOf(pause, end).join();
+    return end.isDone();
+  }
+
+  private String notIn(String why) {
+    return number == 0
+        ? "node %s cannot join cluster %s: %s".formatted(config.node(), config.cluster(), why)
+        : ("node %s, which has number %d, is not in cluster %s: %s; run mirrorctl"
+                + " nodes on another node to list the members")
+            .formatted(config.node(), number, config.cluster(), why);
+  }
+
+  private Joined begin(BooleanSupplier unwanted) throws IOException {
+    NodeNumberAssignment.Claimed claimed = claim(unwanted);
+    number = claimed.number();
+    names.learn(claimed.numbers());
+    return join(unwanted);
+  }
+
+  private NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
+    try {
+      return entry.claim(unwanted);
+    } catch (IOException e) {
+      throw e.getCause() instanceof SessionLostException
+          ? new MembershipLostException(e.getMessage(), e)
+          : e;
+    }
+  }
+
+  private Joined join(BooleanSupplier unwanted) throws IOException {
+    var life =
+        new MembershipEventForwarder(
+            config.node(),
+            names::of,
+            names::ofNewcomer,
+            dead -> names.store().map(this::farewell).ifPresent(keeper -> keeper.died(dead)),
+            events,
+            sequence,
+            env);
+    ClusterNode node;
+    try {
+      node = entry.join(number, life, this::nameOfVictim, unwanted);
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      throw failed(life, life.notJoined(e));
+    }
+    try {
+      life.joined();
+      checkNumber(node);
+      logRules(Await.answer(node.membership().diagnostics(), "the cluster's rules"));
+    } catch (IOException e) {
+      leaveImmediately(node);
+      throw failed(life, life.halted().isDone() ? new IOException(life.halted().join(), e) : e);
+    }
+    return new Joined(node, life);
+  }
+
+  /**
+   * Returns the exception for a failed join. The exception is a {@link MembershipLostException} if
+   * a retry may succeed.
+   */
+  private IOException failed(MembershipEventForwarder life, IOException why) {
+    mayReturn = !life.hasLostArbitration();
+    return life.wasExpelled() ? new MembershipLostException(why.getMessage(), why) : why;
+  }
+
+  /**
+   * Leaves the cluster cleanly. If this node were declared dead instead, the other nodes would
+   * fence it by name, and its number may now belong to a different node's name.
+   */
+  private void leaveImmediately(ClusterNode node) {
+    try (var _ = LeaveWatchdog.start(node, config.node(), env)) {
+      node.leave();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "node {0} is exiting without leaving its cluster cleanly: {1}",
+          config.node(),
+          e.getMessage());
+      node.close();
+    }
+  }
+
+  /**
+   * Checks that this node still owns its number. A node that waits a long time to join counts as
+   * absent, and its number may be reassigned.
+   */
+  private void checkNumber(ClusterNode node) throws IOException {
+    String owner = NodeNameCache.read(node.membership().store()).nameOf(number);
+    if (!owner.equals(config.node())) {
+      throw new IOException(
+          "node number %d was assigned to node %s before this node had joined; try again"
+              .formatted(number, owner));
+    }
+  }
+
+  /**
+   * Logs the session timeout, and warns about cluster settings that override or conflict with the
+   * node's configuration.
+   */
+  private void logRules(Diagnostics joined) {
+    logTimeout(joined.sessionTimeout());
+    logFencing(FencingReport.of(joined, names::of));
+    QuorumReport.of(joined, names::of)
+        .trouble()
+        .ifPresent(
+            trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
+  }
+
+  private void logTimeout(Duration granted) {
+    long counts = granted.toMillis();
+    LOG.log(
+        Level.INFO,
+        "node {0}: the session timeout is {1} ms",
+        config.node(),
+        Long.toString(counts));
+    Optional<Duration> wanted = config.sessionTimeout();
+    // Rounding can cause a difference of one tick.
+    if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
+      LOG.log(
+          Level.WARNING,
+          "node {0}: the session timeout is {1} ms instead of the requested {2} ms,"
+              + " because the setting of the cluster and the limits of ZooKeeper take"
+              + " precedence",
+          config.node(),
+          Long.toString(counts),
+          Long.toString(wanted.get().toMillis()));
+    }
+  }
+
+  private void logFencing(FencingReport fencing) {
+    if (fencing.required() && config.fence().isEmpty()) {
+      LOG.log(
+          Level.WARNING,
+          "node {0} was started without --fence; the fencing policy of cluster {1} is: {2}",
+          config.node(),
+          config.cluster(),
+          fencing.text());
+    } else {
+      fencing
+          .warning()
+          .ifPresent(
+              trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
+    }
+  }
+
+  /**
+   * Returns the name of a node that is to be fenced. The lookup works even while this node is still
+   * joining.
+   */
+  private String nameOfVictim(int node) {
+    try {
+      return names.store().isPresent() ? names.ofMember(node) : entry.names().nameOf(node);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  NodeNameCache names() {
+    return names;
+  }
+
+  /**
+   * Returns a recorder of node departures that writes to the given store of the current
+   * incarnation.
+   */
+  DepartureRecorder farewell(Store present) {
+    return new DepartureRecorder(present, number, env.wallClock());
+  }
+}

@@ -1,0 +1,91 @@
+package io.mirrorctl.node.cluster;
+
+import static java.util.stream.Collectors.counting;
+import static java.util.stream.Collectors.groupingBy;
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.dlm.member.ClusterRoster;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+
+/**
+ * The policy that decides which node number may be reassigned to a new name when all numbers are
+ * taken. A number is eligible if its node is offline and has no slot that needs a takeover. The
+ * node that has been offline longest is chosen first. The new node has a higher incarnation number
+ * than the old node, so a fence against the old node does not block the new node.
+ *
+ * @param roll the nodes in the cluster; a node remains listed until it is confirmed dead and fenced
+ * @param tenures the arrays in which each node has a slot, or has left a slot that needs a takeover
+ * @param now the wall-clock time in milliseconds
+ */
+record NodeNumberReusePolicy(
+    NodeNumberMap known,
+    ClusterRoster roll,
+    Map<Integer, Set<String>> tenures,
+    NodeLastSeenTimes seen,
+    long now) {
+
+  /**
+   * How long a node must be offline before its number is reassigned. A node that was seen more
+   * recently may merely be restarting.
+   */
+  static final Duration RESTART = Duration.ofSeconds(30);
+
+  /** The reason why a number cannot be reassigned. */
+  enum Obstacle {
+    THERE("in the cluster"),
+    LEFT_WORK("down, with a slot in an array that is still to be taken over"),
+    RESTARTS("down for less than %d s and possibly restarting".formatted(RESTART.toSeconds()));
+
+    private final String text;
+
+    Obstacle(String text) {
+      this.text = text;
+    }
+
+    @Override
+    public String toString() {
+      return text;
+    }
+  }
+
+  boolean isVacant(int number) {
+    return obstacle(number).isEmpty();
+  }
+
+  private Optional<Obstacle> obstacle(int number) {
+    if (roll.nodes().contains(number)) {
+      return Optional.of(Obstacle.THERE);
+    }
+    if (tenures.containsKey(number)) {
+      return Optional.of(Obstacle.LEFT_WORK);
+    }
+    // A time far in the future comes from an incorrect clock, and is meaningless.
+    long away = Math.abs(now - seen.of(number));
+    return away < RESTART.toMillis() ? Optional.of(Obstacle.RESTARTS) : Optional.empty();
+  }
+
+  /** Returns the eligible number whose node has been offline longest. */
+  Optional<Integer> longestOffline() {
+    return known.names().keySet().stream()
+        .filter(this::isVacant)
+        .min(
+            Comparator.<Integer>comparingLong(number -> seen.of(number) > now ? 0 : seen.of(number))
+                .thenComparing(Comparator.naturalOrder()));
+  }
+
+  /** Returns a summary of why no number can be reassigned, such as {@code 63 are ..., 1 is ...}. */
+  String obstacles() {
+    return known.names().keySet().stream()
+        .flatMap(number -> obstacle(number).stream())
+        .collect(groupingBy(obstacle -> obstacle, TreeMap::new, counting()))
+        .entrySet()
+        .stream()
+        .map(each -> (each.getValue() == 1 ? "1 is " : each.getValue() + " are ") + each.getKey())
+        .collect(joining(", "));
+  }
+}

@@ -1,0 +1,11 @@
+package io.mirrorctl.node.daemon;
+
+/**
+ * The outcome of a resumable check.
+ *
+ * @param found the findings of this run
+ * @param resumedAtBytes the offset up to which an earlier run had checked the array
+ * @param recorded the findings that remain recorded afterwards, including earlier ones
+ */
+public record ConsistencyCheckResult(
+    ScrubResult found, long resumedAtBytes, DamageReport recorded) {}

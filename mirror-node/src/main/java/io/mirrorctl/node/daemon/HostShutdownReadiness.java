@@ -1,0 +1,20 @@
+package io.mirrorctl.node.daemon;
+
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A report of whether a node's host can be stopped now.
+ *
+ * @param reasons the reasons why the host must keep running; empty if it can be stopped
+ * @param notes the consequences of stopping the host that waiting would not avoid
+ */
+public record HostShutdownReadiness(List<Reason> reasons, List<String> notes) {
+  /**
+   * One reason to keep the host running.
+   *
+   * @param kind last-copy, last-node, array-unavailable, zookeeper or cluster
+   * @param text a human-readable explanation with advice
+   */
+  public record Reason(String kind, Optional<String> array, String text) {}
+}

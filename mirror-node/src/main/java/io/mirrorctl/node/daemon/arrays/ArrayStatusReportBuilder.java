@@ -1,0 +1,202 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.resync.SyncProgress;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.cluster.ResyncOwner;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.SyncState;
+import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * Builds the reports about a running array for {@code detail}, {@code status} and the status page.
+ */
+public final class ArrayStatusReportBuilder {
+  /**
+   * The name of the sync action that computes checksums. Nothing waits for this action, and it does
+   * not indicate a problem.
+   */
+  private static final String CHECKSUMS = "checksums";
+
+  private ArrayStatusReportBuilder() {}
+
+  /**
+   * Returns the current details of an array.
+   *
+   * @param gap a notice that the node's configuration is not sufficient to find the array again in
+   *     its current state, if that is the case
+   */
+  public static ArrayDetail detail(
+      RunningArray array, SlotOwnerLookup slots, Optional<String> gap) {
+    return detail(array, slots, slots.sync(array), gap);
+  }
+
+  /** Describes an array whose sync state the caller has already queried. */
+  public static ArrayDetail detail(
+      RunningArray array, SlotOwnerLookup slots, Optional<SyncState> sync, Optional<String> gap) {
+    ArrayStatus status = array.status();
+    Optional<Checksums.Status> checksums = array.mirror().checksums().status();
+    return new ArrayDetail(
+        array.name(),
+        status.setName(),
+        MdUuid.format(status.uuid()),
+        "raid1",
+        status.sizeSectors() * SectorRange.SECTOR_BYTES,
+        state(status, sync),
+        status.readOnly(),
+        status.events(),
+        status.raidDisks(),
+        status.logicalBlockBytes(),
+        new ArrayDetail.Bitmap(
+            status.bitmapKind().name().toLowerCase(Locale.ROOT), status.bitmapChunkBytes()),
+        status.members().stream().map(member -> member(member, checksums)).toList(),
+        slots.of(array),
+        sync,
+        Stream.of(
+                array.risks().notices().stream(),
+                array.risks().memoryNotices(),
+                array.notices().stream(),
+                array.mirror().reAdd().status().stream()
+                    .filter(_ -> lacksDisks(status))
+                    .map(disk -> disk.disk() + ": " + disk.reason()),
+                array.namesake().stream(),
+                gap.stream(),
+                DiskIoReport.ofProcess().notice().stream())
+            .flatMap(notice -> notice)
+            .toList(),
+        checksums.map(on ->
+            new ArrayDetail.ChecksumState(
+                on.coveredBytes(),
+                on.verify().name().toLowerCase(Locale.ROOT),
+                on.unresolvedBlocks())));
+  }
+
+  private static ArrayDetail.Member member(
+      ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
+    return new ArrayDetail.Member(
+        member.state().receives() ? member.role() : -1,
+        member.disk(),
+        member.state().word(),
+        member.readErrors(),
+        member.badSectors() * SectorRange.SECTOR_BYTES,
+        member.writeMostly(),
+        member.state() instanceof MemberState.Faulty faulty
+            ? Optional.of(faulty.cause())
+            : Optional.empty(),
+        checksums.map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L)).orElse(0L));
+  }
+
+  /**
+   * Returns the state of the array as one word, choosing the worst state that applies.
+   *
+   * @param sync the copy operation of this or another node
+   */
+  public static String state(ArrayStatus status, Optional<SyncState> sync) {
+    List<MemberState> states =
+        status.members().stream().map(ArrayStatus.MemberStatus::state).toList();
+    if (states.stream().noneMatch(MemberState.InSync.class::isInstance)) {
+      return "failed";
+    }
+    if (states.stream().anyMatch(MemberState.Recovering.class::isInstance)) {
+      return "recovering";
+    }
+    if (status.degraded()) {
+      return "degraded";
+    }
+    if (status.neededChunks() > 0 || sync.filter(one -> one.work().equals("resync")).isPresent()) {
+      return "resyncing";
+    }
+    return status.dirtyChunks() > 0 ? "active" : "clean";
+  }
+
+  /** Returns a one-line summary of an array. */
+  public static ArraySummary summary(
+      RunningArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
+    ArrayStatus status = array.status();
+    StringBuilder map = new StringBuilder("_".repeat(status.raidDisks()));
+    for (ArrayStatus.MemberStatus member : status.members()) {
+      if (member.state() instanceof MemberState.InSync) {
+        map.setCharAt(member.role(), 'U');
+      }
+    }
+    return new ArraySummary(
+        array.name(),
+        Optional.of(status.setName()),
+        state(status, sync),
+        status.readOnly(),
+        status.sizeSectors() * SectorRange.SECTOR_BYTES,
+        status.raidDisks(),
+        (int) map.chars().filter(c -> c == 'U').count(),
+        map.toString(),
+        slots,
+        sync,
+        array.namesake());
+  }
+
+  /** Returns the sync state for a copy or check that another node performs. */
+  static SyncState syncElsewhere(ArrayStatus status, ResyncOwner.Work work, String node) {
+    String action =
+        switch (work) {
+          case COPY -> isRebuilding(status) ? "recovery" : "resync";
+          case CHECK -> "check";
+          case FILL -> CHECKSUMS;
+        };
+    return new SyncState(action + " by " + node, 0, 0, -1, false, 0);
+  }
+
+  /**
+   * Returns the sync state of this node. If checksum computation is paused and other sync work is
+   * waiting, the result describes the waiting work.
+   */
+  public static Optional<SyncState> sync(ArrayStatus status, SyncThread sync) {
+    boolean settled = sync.isSettled();
+    return sync.progress()
+        .map(ArrayStatusReportBuilder::progress)
+        .filter(state -> settled || !(computesChecksums(state) && state.paused()))
+        .or(() ->
+            sync.isPaused() && !sync.isIdle()
+                ? Optional.of(
+                    new SyncState(settled ? CHECKSUMS : waiting(status), 0, 0, -1, true, 0))
+                : Optional.empty());
+  }
+
+  private static SyncState progress(SyncProgress progress) {
+    return new SyncState(
+        progress.action(),
+        Math.floor(progress.percent() * 10) / 10,
+        progress.bytesPerSecond(),
+        progress.etaSeconds(),
+        progress.paused(),
+        progress.mismatchSectors() * 512);
+  }
+
+  private static String waiting(ArrayStatus status) {
+    return isRebuilding(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
+  }
+
+  private static boolean isRebuilding(ArrayStatus status) {
+    return status.members().stream().anyMatch(m -> m.state() instanceof MemberState.Recovering);
+  }
+
+  public static boolean computesChecksums(SyncState sync) {
+    return sync.work().equals(CHECKSUMS);
+  }
+
+  /** Returns whether the array needs a disk to return, because no spare can take its place. */
+  private static boolean lacksDisks(ArrayStatus status) {
+    return status.degraded()
+        && status.members().stream()
+                .filter(member -> !(member.state() instanceof MemberState.Faulty))
+                .count()
+            < status.raidDisks();
+  }
+}

@@ -1,0 +1,187 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Grant;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
+
+/**
+ * The attachment lock of a clustered array, which is the lock {@code attached} in the array's
+ * lockspace. The node whose client has the array attached holds the lock in PW mode. A node first
+ * acquires the lock in EX mode, and so waits until the previous client's node has released the lock
+ * or can no longer write. The value block records the last client: 16 bytes of ID, the name, and 8
+ * bytes for the number of the claim. If a node dies while holding PW, the lockspace marks the value
+ * block as invalid. The value block is used nevertheless, because it still contains the dead node's
+ * last value.
+ */
+final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
+  private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
+  private static final String LEAVING = "the node is about to leave the array";
+
+  private final Lock lock;
+
+  /** The callback of the client that holds the lock. */
+  @GuardedBy("this")
+  private Optional<Runnable> wanted = Optional.empty();
+
+  /** The claim of the client that holds the lock, or held it last. */
+  @GuardedBy("this")
+  private Claim own = Claim.NONE;
+
+  /** The most recent request on the lock. The lock accepts only one request at a time. */
+  @GuardedBy("this")
+  private CompletableFuture<LockOutcome> last =
+      CompletableFuture.completedFuture(new LockOutcome.Released());
+
+  ClusterWideAttachmentLock(Lockspace array, Env env) {
+    this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::onBlockingRequest));
+  }
+
+  @Override
+  public synchronized Optional<String> acquire(
+      Client client,
+      boolean returns,
+      Duration patience,
+      Function<Claim, Optional<String>> standing,
+      Runnable whenWanted)
+      throws InterruptedException {
+    boolean taken = false;
+    try {
+      Optional<String> obstacle = acquire(client, returns, patience, standing);
+      taken = obstacle.isEmpty();
+      return obstacle;
+    } catch (ExecutionException e) {
+      return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
+    } catch (TimeoutException e) {
+      return Optional.of("ZooKeeper does not answer");
+    } finally {
+      if (taken) {
+        wanted = Optional.of(whenWanted);
+      } else {
+        release(false);
+      }
+    }
+  }
+
+  @GuardedBy("this")
+  private Optional<String> acquire(
+      Client client, boolean returns, Duration patience, Function<Claim, Optional<String>> standing)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    var _ = last.get(patience.toNanos(), TimeUnit.NANOSECONDS);
+    last = lock.convert(LockMode.EX);
+    LockOutcome outcome = await(last, patience);
+    if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
+      return Optional.of(
+          outcome instanceof LockOutcome.Cancelled
+              ? holder() + " has it attached through another node"
+              : LEAVING);
+    }
+    Claim before = claim(grant.value().content());
+    Optional<String> obstacle = before.refusalReason(client, returns, standing);
+    if (obstacle.isEmpty()) {
+      own = before.next(client);
+      last = lock.convert(LockRequest.to(LockMode.PW).writing(block(own)));
+      return last.get() instanceof LockOutcome.Granted ? Optional.empty() : Optional.of(LEAVING);
+    }
+    return obstacle;
+  }
+
+  private LockOutcome await(CompletableFuture<LockOutcome> asked, Duration patience)
+      throws InterruptedException, ExecutionException {
+    try {
+      return asked.get(patience.toNanos(), TimeUnit.NANOSECONDS);
+    } catch (TimeoutException e) {
+      lock.cancel();
+      return asked.get();
+    } catch (InterruptedException e) {
+      lock.cancel();
+      throw e;
+    }
+  }
+
+  private String holder() throws InterruptedException, ExecutionException {
+    return claim(lock.read().get().content()).holder().name();
+  }
+
+  /**
+   * Notifies the client that holds the lock that another node is waiting. The lock manager reports
+   * only the first blocked request after each grant, so this method requests a new grant
+   * afterwards.
+   */
+  private void onBlockingRequest() {
+    Optional<Runnable> holder;
+    synchronized (this) {
+      holder = wanted;
+    }
+    holder.ifPresent(Runnable::run);
+    synchronized (this) {
+      if (holder.isPresent() && holder.equals(wanted)) {
+        last = last.thenCompose(_ -> lock.convert(LockMode.PW));
+      }
+    }
+  }
+
+  /** Releases the lock as soon as possible. The next request waits for the release. */
+  @Override
+  public synchronized void release(boolean detached) {
+    wanted = Optional.empty();
+    LockRequest rest = LockRequest.to(LockMode.NL);
+    LockRequest request = detached ? rest.writing(block(own.detached())) : rest;
+    last =
+        last.thenCompose(outcome ->
+            outcome instanceof LockOutcome.Granted
+                ? lock.convert(request)
+                : CompletableFuture.completedFuture(outcome));
+  }
+
+  @Override
+  public Claim last() throws IOException {
+    CompletableFuture<LockOutcome> written;
+    synchronized (this) {
+      written = last;
+    }
+    return claim(
+        Await.answer(
+                written.thenCompose(_ -> lock.read()),
+                "determining which host has the array attached")
+            .content());
+  }
+
+  private static Claim claim(Bytes block) {
+    ByteBuffer bytes = block.buffer();
+    var id = new UUID(bytes.getLong(), bytes.getLong());
+    byte[] name = new byte[NAME_BYTES];
+    bytes.get(name);
+    return new Claim(new Client(id, new String(name, UTF_8).replace("\0", "")), bytes.getLong());
+  }
+
+  private static Bytes block(Claim claim) {
+    UUID id = claim.holder().id();
+    byte[] name = claim.holder().name().getBytes(UTF_8);
+    ByteBuffer block = ByteBuffer.allocate(ValueBlock.BYTES);
+    block.putLong(id.getMostSignificantBits()).putLong(id.getLeastSignificantBits());
+    block.put(Arrays.copyOf(name, NAME_BYTES)).putLong(claim.number());
+    return Bytes.of(block.flip());
+  }
+}

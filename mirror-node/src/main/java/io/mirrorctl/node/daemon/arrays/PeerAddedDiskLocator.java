@@ -1,0 +1,254 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/**
+ * A locator for the disks that other nodes are adding to an array and have announced to this node.
+ * The locator tries the location that the operator specified, the name that the adding node uses,
+ * and the paths that this node scans. A disk is identified by its device UUID. The adding node
+ * keeps repeating its request, so an announcement expires once the requests stop.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class PeerAddedDiskLocator {
+  /**
+   * The time after which an announcement expires; several times the retry interval of the adding
+   * node.
+   */
+  private static final long STALE_MILLIS = Duration.ofSeconds(10).toMillis();
+
+  private final DiskOpener disks;
+  private final MemberDiskScanner search;
+  private final Supplier<List<String>> hostDevices;
+  private final EventFeed events;
+  private final Env env;
+
+  /** Guarded by this. */
+  private final List<Announced> waiting = new ArrayList<>();
+
+  /** The state of an announced disk; guarded by the enclosing instance. */
+  private static final class Announced {
+    private final String array;
+    private final UUID device;
+    private final String disk;
+    private Optional<String> place = Optional.empty();
+    private boolean missing;
+    private long askedMillis;
+    private final long sinceMillis;
+
+    private Announced(DiskFinder.Announcement of, long now) {
+      sinceMillis = now;
+      array = of.array();
+      device = of.device();
+      disk = of.disk();
+    }
+
+    private boolean isOf(DiskFinder.Announcement other) {
+      return array.equals(other.array()) && device.equals(other.device());
+    }
+  }
+
+  /**
+   * A disk that this node is searching for.
+   *
+   * @param name the disk's name on the node that adds it
+   */
+  public record PendingDisk(String name, String deviceUuid, long millis) {}
+
+  public PeerAddedDiskLocator(
+      DiskOpener disks, MemberDiskScanner search, EventFeed events, Env env) {
+    this(disks, search, PersistentDeviceNameResolver.HOST::all, events, env);
+  }
+
+  PeerAddedDiskLocator(
+      DiskOpener disks,
+      MemberDiskScanner search,
+      Supplier<List<String>> hostDevices,
+      EventFeed events,
+      Env env) {
+    this.hostDevices = hostDevices;
+    this.disks = disks;
+    this.search = search;
+    this.events = events;
+    this.env = env;
+  }
+
+  /**
+   * Returns the disks that other nodes are adding to an array and that this node has not found yet.
+   */
+  public synchronized List<PendingDisk> pendingDisks(String array) {
+    dropStale();
+    return waiting.stream()
+        .filter(one -> one.array.equals(array))
+        .map(one ->
+            new PendingDisk(one.disk, MdUuid.format(one.device), env.millis() - one.sinceMillis))
+        .toList();
+  }
+
+  /** Searches for a disk on behalf of an array. */
+  DiskFinder.Result find(DiskFinder.Announcement announcement, OpenDiskSet.Opener opener)
+      throws IOException {
+    Optional<String> said;
+    synchronized (this) {
+      Announced known = known(announcement);
+      if (known.missing) {
+        waiting.remove(known);
+        return new DiskFinder.Missing();
+      }
+      said = known.place;
+    }
+    Optional<String> place =
+        said.or(() -> sameName(announcement))
+            .or(() -> search.find(announcement.device()))
+            .or(() -> onHost(announcement));
+    if (place.isEmpty()) {
+      return new DiskFinder.NotFound();
+    }
+    BlockDevice found = opener.open(place.get());
+    synchronized (this) {
+      waiting.removeIf(one -> one.isOf(announcement));
+    }
+    return new DiskFinder.Found(found);
+  }
+
+  /**
+   * Returns the state of an announcement, and publishes an event if it is new. The caller must hold
+   * the lock.
+   */
+  private Announced known(DiskFinder.Announcement announcement) {
+    dropStale();
+    Announced known =
+        waiting.stream()
+            .filter(one -> one.isOf(announcement))
+            .findFirst()
+            .orElseGet(() -> begin(announcement));
+    known.askedMillis = env.millis();
+    return known;
+  }
+
+  private Announced begin(DiskFinder.Announcement announcement) {
+    var begun = new Announced(announcement, env.millis());
+    waiting.add(begun);
+    events.publish(
+        NodeEventFactory.diskAnnounced(
+            events.now(), announcement.array(), announcement.disk(), announcement.device()));
+    return begun;
+  }
+
+  /**
+   * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments
+   * ago, so no copy of the disk can have that UUID. A former member is not accepted, because copies
+   * of it may exist.
+   */
+  private Optional<String> onHost(DiskFinder.Announcement announcement) {
+    if (!announcement.disk().startsWith("/dev/")) {
+      return Optional.empty();
+    }
+    return new MemberDiskScanner(hostDevices.get(), disks, env)
+        .find(announcement.device())
+        .filter(disk -> disks.superblock(disk).filter(own -> own.devRoles().isEmpty()).isPresent());
+  }
+
+  private Optional<String> sameName(DiskFinder.Announcement announcement) {
+    String name;
+    try {
+      name = DiskOpener.name(announcement.disk());
+    } catch (IllegalArgumentException e) {
+      return Optional.empty();
+    }
+    return uuid(name).filter(announcement.device()::equals).map(_ -> name);
+  }
+
+  /** Opens an incoming disk read-only, which works even if a faulty member has its address. */
+  public BlockDevice inspect(String disk) throws IOException {
+    return disks.open(disk, new DeviceAccess.ReadOnly());
+  }
+
+  private Optional<UUID> uuid(String disk) {
+    return disks.superblock(disk).map(Superblock::deviceUuid);
+  }
+
+  /**
+   * Records the location that the operator specifies for the disk that is being added to an array.
+   *
+   * @throws ArrayException if no disk is being added, or the specified disk is a different one
+   */
+  public void confirm(String array, String disk) throws ArrayException {
+    UUID found =
+        uuid(disk)
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "%s has no superblock that this node can read, so it is not the disk that is being added to %s"
+                        .formatted(disk, array)));
+    synchronized (this) {
+      List<Announced> of = of(array);
+      Announced announced =
+          of.stream()
+              .filter(one -> one.device.equals(found))
+              .findFirst()
+              .orElseThrow(() ->
+                  ArrayException.failed(
+                      "%s has the device UUID %s, but the disk being added to %s has %s"
+                          .formatted(
+                              disk,
+                              MdUuid.format(found),
+                              array,
+                              of.stream()
+                                  .map(one ->
+                                      "%s (%s)".formatted(MdUuid.format(one.device), one.disk))
+                                  .toList())));
+      announced.place = Optional.of(disk);
+    }
+  }
+
+  /**
+   * Records the operator's statement that the disk is not and will not be available on this node.
+   *
+   * @throws ArrayException if no disk is being added to the array
+   */
+  public synchronized void missing(String array) throws ArrayException {
+    of(array).forEach(one -> one.missing = true);
+  }
+
+  /** Returns the pending announcements of an array. The caller must hold the lock. */
+  private ImmutableList<Announced> of(String array) throws ArrayException {
+    dropStale();
+    ImmutableList<Announced> found =
+        waiting.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
+    if (found.isEmpty()) {
+      throw ArrayException.failed(
+          "no disk that is being added to %s is waiting for confirmation on this node"
+              .formatted(array));
+    }
+    return found;
+  }
+
+  /** Removes expired announcements. The caller must hold the lock. */
+  private void dropStale() {
+    long now = env.millis();
+    waiting.removeIf(one -> now - one.askedMillis > STALE_MILLIS);
+  }
+}

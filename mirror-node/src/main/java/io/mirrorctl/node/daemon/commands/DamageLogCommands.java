@@ -1,0 +1,98 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DamageRecord;
+import io.mirrorctl.node.daemon.ConsistencyCheckResult;
+import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.DamageReport.Kind;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Comparator;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.stream.Stream;
+
+/**
+ * Serves the requests that use an array's damage log.
+ *
+ * <p>Threading: any thread.
+ */
+record DamageLogCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCommands waits) {
+  ConsistencyCheckResult check(NodeRequest.Check request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = arrays.find(request.array());
+    long position = array.mirror().scrubbing().resumePosition();
+    long from = request.restart() ? 0 : position;
+    Scrubbing.Correction correction =
+        request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
+    ScrubResult found =
+        waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
+    if (found
+        .complete()) { // Save the damage log only after a complete check. An incomplete check may
+      // mean that the array is stopping, and stopping saves the log too.
+      array.mirror().damage().save();
+    }
+    return new ConsistencyCheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));
+  }
+
+  DamageReport damage(NodeRequest.Damage request) throws IOException {
+    RunningArray array = arrays.find(request.array());
+    if (request.acknowledge()) {
+      acknowledge(array);
+    } else {
+      array.mirror().damage().refresh();
+    }
+    return report(array);
+  }
+
+  private void acknowledge(RunningArray array) throws IOException {
+    if (array.mirror().isReadOnly()) {
+      throw ArrayException.failed(
+          array.name() + " was assembled read-only; stop it and assemble it without --readonly");
+    }
+    array.mirror().damage().acknowledge();
+    Optional<Path> directory = DiscardedDataFileStore.directory(config, array);
+    if (directory.isPresent()) {
+      DiscardedDataFileStore.delete(directory.get());
+    }
+  }
+
+  private DamageReport report(RunningArray array) {
+    DamageRecord findings = array.mirror().damage().findings();
+    Map<String, Long> wrongBlocks = new TreeMap<>();
+    for (ArrayStatus.MemberStatus member : array.status().members()) {
+      wrongBlocks.put(member.disk(), findings.wrongBlocks().getOrDefault(member.deviceUuid(), 0L));
+    }
+    return new DamageReport(
+        Stream.of(
+                entries(Kind.DAMAGED, findings.damaged()),
+                entries(Kind.DIFFERING, findings.differing()),
+                entries(Kind.UNCERTAIN, findings.uncertain()))
+            .flatMap(entries -> entries)
+            .sorted(Comparator.comparingLong(DamageReport.Entry::firstSector))
+            .toList(),
+        wrongBlocks,
+        findings.checkPosition() * SectorRange.SECTOR_BYTES,
+        DiscardedDataFileStore.directory(config, array)
+            .filter(Files::isDirectory)
+            .map(Path::toString));
+  }
+
+  private static Stream<DamageReport.Entry> entries(Kind kind, BadBlockLog sectors) {
+    return sectors.ranges().stream()
+        .map(range -> new DamageReport.Entry(kind, range.start(), range.end() - 1));
+  }
+}

@@ -1,0 +1,333 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.cluster.ClusterAdminOperations;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.NodeRequest.Outcome;
+import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
+import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
+import io.mirrorctl.node.daemon.arrays.OfflineArray;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
+import io.mirrorctl.node.daemon.inventory.RememberedArrays;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
+import java.io.IOException;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/**
+ * The dispatcher that executes the requests that clients send to this node.
+ *
+ * <p>Threading: any thread. Long-running requests hold no lock that other requests need.
+ */
+public final class NodeRequestDispatcher {
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
+  private final ArrayScanner scans;
+  private final IscsiFrontEnd iscsi;
+  private final LockAndWaitReportCollector insight;
+  private final NodeHealth health;
+  private final Supplier<List<Endpoint>> nbd;
+  private final DiskCommands disks;
+  private final WaitCommands waits;
+  private final DamageLogCommands damage;
+  private final OkToStopCheck stopCheck;
+  private final MonitorEventStreamer monitoring;
+  private final RunningConfig config;
+  private final RememberedArrays remembered;
+  private final NodeAddressRegistry directory;
+
+  /**
+   * Creates the service.
+   *
+   * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
+   */
+  public NodeRequestDispatcher(
+      NodeConfig config,
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
+      ArrayScanner scans,
+      IscsiFrontEnd iscsi,
+      LockAndWaitReportCollector insight,
+      NodeHealth health,
+      PeerAddedDiskLocator announcements,
+      RememberedArrays remembered,
+      NodeAddressRegistry directory,
+      Supplier<List<Endpoint>> nbd,
+      EventFeed events,
+      Env env) {
+    this.slots = slots;
+    this.arrays = arrays;
+    this.scans = scans;
+    this.iscsi = iscsi;
+    this.insight = insight;
+    this.health = health;
+    this.nbd = nbd;
+    this.remembered = remembered;
+    this.directory = directory;
+    this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
+    this.stopCheck = new OkToStopCheck(arrays, slots, env);
+    this.waits = new WaitCommands(arrays, slots, events, env);
+    this.monitoring = new MonitorEventStreamer(arrays, health, events);
+    this.damage = new DamageLogCommands(config, arrays, waits);
+    this.config = new RunningConfig(config, arrays, scans, iscsi, nbd);
+  }
+
+  /** Executes a request and returns the response. */
+  @SuppressWarnings("unchecked")
+  public // The cast is safe, because answer() returns the response type that each request declares.
+  <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    try (var _ = insight.begin(request)) {
+      return (A) answer(request, listener);
+    }
+  }
+
+  private Object answer(NodeRequest<?> request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    return switch (request) {
+      case NodeRequest.Assemble r -> {
+        RunningArray array = arrays.assemble(r, Optional.empty());
+        arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
+        yield detail(array);
+      }
+      case NodeRequest.Scan _ -> scans.scan();
+      case NodeRequest.Stop r -> {
+        if (!scans.forget(r.array())) {
+          checkUnused(r.array());
+          arrays.stop(r.array());
+          arrays.frontEnds().forEach(ProtocolFrontEnd::arraysChanged);
+        }
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Remember r -> {
+        remembered.remember(r.array());
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Forget r -> {
+        remembered.forget(r.array());
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Autostart _ -> remembered.autostart();
+      case NodeRequest.Discover _ -> directory.topology(remembered.sharedNames());
+      case NodeRequest.Detail r -> detail(r.array());
+      case NodeRequest.Status r ->
+          r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();
+      case NodeRequest.Add r -> detail(disks.add(r, listener));
+      case NodeRequest.Confirm r -> detail(disks.confirm(r));
+      case NodeRequest.Fail r -> changed(disks.fail(r));
+      case NodeRequest.Remove r -> changed(disks.remove(r));
+      case NodeRequest.ReAdd r -> detail(disks.reAdd(r, listener));
+      case NodeRequest.Replace r -> detail(disks.replace(r, listener));
+      case NodeRequest.Grow r -> changed(disks.grow(r));
+      case NodeRequest.ChangeBitmap r -> detail(disks.changeBitmap(r));
+      case NodeRequest.ChangeLogicalBlocks r -> detail(disks.changeLogicalBlocks(r));
+      case NodeRequest.ChangeSectorSize r -> detail(disks.changeSectorSize(r));
+      case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
+      case NodeRequest.Scrub r -> waits.scrub(r, listener);
+      case NodeRequest.Check r -> damage.check(r, listener);
+      case NodeRequest.Damage r -> damage.damage(r);
+      case NodeRequest.Sync r -> sync(r);
+      case NodeRequest.Wait r -> detail(waits.await(r, listener));
+      case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
+      case NodeRequest.DryRun(NodeRequest.Eject eject) ->
+          new Outcome(DryRunDescriber.eject(membership().members(), membership().away(), eject));
+      case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
+      case NodeRequest.NbdAddresses _ ->
+          nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
+      case NodeRequest.Problems _ -> health.current();
+      case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
+      case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
+      case NodeRequest.Config _ -> config.keys();
+      case NodeRequest.Members _ -> membership().members();
+      case NodeRequest.AwayNodes _ -> membership().away();
+      case NodeRequest.OkToStop _ -> stopCheck.run(status());
+      case NodeRequest.Fencing _ -> membership().operations().fencing();
+      case NodeRequest.Quorum _ -> membership().operations().quorum();
+      case NodeRequest.Locks r -> insight.locks(r.array());
+      case NodeRequest.Why r -> insight.why(r.array());
+      case NodeRequest.Eject r ->
+          new Outcome(new NodeRemoval(membership(), iscsi.targets()).eject(r));
+      case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
+      case NodeRequest.RequireFencing r ->
+          new Outcome(membership().operations().requireFencing(r.required()));
+      case NodeRequest.Unreachable r ->
+          new Outcome(membership().operations().reportUnreachable(r.node()));
+      case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
+      case NodeRequest.Leave r -> leave(r.shutdown());
+      case NodeRequest.Targets _ -> iscsi.list();
+      case NodeRequest.Heads _ -> iscsi.targets().known().heads(dying());
+      case NodeRequest.Failover _ ->
+          new Outcome(iscsi.targets().operations().headOperations().failOver());
+      case NodeRequest.Failback _ ->
+          new Outcome(iscsi.targets().operations().headOperations().failBack());
+      case NodeRequest.Prefer r ->
+          new Outcome(iscsi.targets().operations().headOperations().prefer(r.array(), r.node()));
+      case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
+      case NodeRequest.ForgetHead r ->
+          new Outcome(new NodeRemoval(membership(), iscsi.targets()).forget(r.node()));
+      case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
+    };
+  }
+
+  private ArrayDetail detail(String array) throws IOException {
+    Optional<String> missing = scans.reason(array);
+    if (missing.isPresent()) {
+      throw ArrayException.failed(
+          "%s is not in use yet, and assembly is retried until you run stop %s: %s"
+              .formatted(array, array, missing.get()));
+    }
+    return detail(arrays.find(array));
+  }
+
+  private ArrayDetail detail(RunningArray array) {
+    return ArrayStatusReportBuilder.detail(array, slots, arrays.configurationGap(array));
+  }
+
+  /** Returns the details of an array after a change that adds no disk. */
+  private ArrayDetail changed(RunningArray array) {
+    return ArrayStatusReportBuilder.detail(array, slots, Optional.empty());
+  }
+
+  /** Notifies monitors that the node is stopping on request. */
+  public void announceStop() {
+    monitoring.announceStop(slots.self());
+  }
+
+  private ArraySummary summary(RunningArray array, Optional<SyncState> sync, Health now) {
+    ArraySummary summary = ArrayStatusReportBuilder.summary(array, slots.of(array), sync);
+    return health.outage(array, now).map(summary::unavailable).orElse(summary);
+  }
+
+  private List<ArraySummary> status() {
+    Health now = health.current();
+    return Stream.of(
+            slots.syncs(arrays.all()).entrySet().stream()
+                .filter(array -> arrays.runs(array.getKey().name()))
+                .map(array -> summary(array.getKey(), array.getValue(), now)),
+            arrays.away().stream().map(OfflineArray::summary),
+            scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
+        .flatMap(all -> all)
+        .sorted(Comparator.comparing(ArraySummary::name))
+        .toList();
+  }
+
+  /**
+   * Refuses to stop an array that clients are using, because their hosts may have data that is not
+   * written yet.
+   */
+  private void checkUnused(String name) throws IOException {
+    if (!arrays.runs(name)) {
+      return;
+    }
+    RunningArray array = arrays.find(name);
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.checkUnused(array);
+    }
+  }
+
+  private ClusterMembership membership() throws IOException {
+    return slots
+        .membership()
+        .orElseThrow(() ->
+            ArrayException.failed(
+                "node %s belongs to no cluster; start it with --cluster and --zookeeper"
+                    .formatted(slots.self())));
+  }
+
+  /**
+   * Returns the incarnations that have not been declared dead yet, each with the condition that is
+   * being waited for.
+   */
+  private Map<Long, String> dying() throws IOException {
+    Map<Long, String> dying = new HashMap<>();
+    if (slots.membership().isPresent()) {
+      for (ClusterMembers.Member node : slots.membership().get().members().nodes()) {
+        node.waiting().ifPresent(why -> dying.put(node.incarnation(), why));
+      }
+    }
+    return dying;
+  }
+
+  private String setQuorumOwner(Optional<String> node) throws IOException {
+    ClusterAdminOperations operations = membership().operations();
+    return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
+  }
+
+  private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
+    ClusterMembership membership = membership();
+    membership.prepareToLeave();
+    // The arrays are still running at this point, so no client gets I/O errors.
+    arrays.frontEnds().forEach(ProtocolFrontEnd::handOver);
+    try {
+      arrays.stopShared();
+    } finally {
+      if (shutdown) {
+        membership.shutdown();
+      } else {
+        membership.leave();
+      }
+    }
+    String done =
+        shutdown
+            ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits"
+                + " for it; its host can be shut down"
+            : "node %s has left cluster %s, and keeps running for its other arrays;"
+                + " restart it to rejoin the cluster";
+    return new Outcome(done.formatted(slots.self(), membership.cluster()));
+  }
+
+  private ArrayDetail sync(NodeRequest.Sync request) throws IOException {
+    RunningArray array = arrays.find(request.array());
+    SyncThread sync = array.sync();
+    if (request.min().isPresent() || request.max().isPresent()) {
+      SyncSpeed now = sync.speed();
+      try {
+        sync.speed(
+            new SyncSpeed(
+                request.min().orElse(now.minBytesPerSecond()),
+                request.max().orElse(now.maxBytesPerSecond())));
+      } catch (IllegalArgumentException e) {
+        throw new CommandException(ExitCode.USAGE, e.getMessage(), e);
+      }
+    }
+    if (request.pause()) {
+      sync.pause();
+    }
+    if (request.cancel()) {
+      sync.cancelScrub();
+    }
+    if (request.resume()) {
+      sync.resume();
+    }
+    return detail(array);
+  }
+}

@@ -1,0 +1,235 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.ArrayNameValidator;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/**
+ * The action that a scan should take for an array, based on the disks that the scan found. Making
+ * the decision has no side effects: no disk is read and no array is started.
+ *
+ * @param name the name of the array on this node
+ * @param uuid the array's UUID, if it was found or is configured
+ */
+public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict verdict) {
+
+  /** The action to take. */
+  public sealed interface Verdict {
+    /** The array should be assembled, although the assembly may still be refused. */
+    record Start(NodeRequest.Assemble request) implements Verdict {}
+
+    /** The node already has the array in use. */
+    record Running() implements Verdict {}
+
+    /** The array is wanted but cannot be assembled. */
+    record Missing(String reason) implements Verdict {}
+
+    /** This node may assemble the array only on explicit request. */
+    record Foreign(String reason) implements Verdict {}
+  }
+
+  /**
+   * The node that scans for arrays.
+   *
+   * @param cluster the cluster to which the node belongs
+   * @param host the host name; arrays that were created on this host have it as the prefix of the
+   *     name in their superblocks
+   */
+  public record ScanningNode(Optional<String> cluster, String host) {}
+
+  /** Returns the decisions for the configured arrays, in their order. */
+  public static List<AutoAssemblyDecision> configured(
+      Collection<WantedArray> wanted, MemberDiskScanner.Result look, Map<String, UUID> running) {
+    List<AutoAssemblyDecision> choices = new ArrayList<>();
+    for (WantedArray array : wanted) {
+      boolean runs =
+          running.containsKey(array.name())
+              || array.uuid().filter(running::containsValue).isPresent();
+      Optional<UUID> uuid = array.uuid().or(() -> Optional.ofNullable(running.get(array.name())));
+      choices.add(
+          new AutoAssemblyDecision(
+              array.name(), uuid, runs ? new Verdict.Running() : start(array, look)));
+    }
+    return choices;
+  }
+
+  private static Verdict start(WantedArray array, MemberDiskScanner.Result look) {
+    if (array.uuid().isEmpty()) {
+      return start(array, array.disks());
+    }
+    List<String> members = new ScannedDiskSet(look.members()).ofArray(array.uuid().get()).names();
+    return members.isEmpty()
+        ? new Verdict.Missing(
+            "%s is a member of %s%s"
+                .formatted(
+                    look.looked() == 0
+                        ? "no block device of this host"
+                        : "none of the %d scanned disks, and no block device of this host,"
+                            .formatted(look.looked()),
+                    MdUuid.format(array.uuid().get()),
+                    look.leftOut().isEmpty()
+                        ? ""
+                        : "; left out: " + String.join("; ", look.leftOut())))
+        : start(array, members);
+  }
+
+  private static Verdict start(WantedArray array, List<String> disks) {
+    return new Verdict.Start(
+        NodeRequest.Assemble.of(array.name(), disks)
+            .withRun(array.run())
+            .withReadOnly(array.readOnly())
+            .withCoherent(array.coherent()));
+  }
+
+  /**
+   * Returns a decision for each array that has at least one disk in the scan result, in the order
+   * of the disks.
+   */
+  public static List<AutoAssemblyDecision> found(
+      MemberDiskScanner.Result look, Map<String, UUID> running, ScanningNode looker) {
+    var all = new ScannedDiskSet(look.members());
+    Map<UUID, String> names = new HashMap<>();
+    running.forEach((name, uuid) -> names.put(uuid, name));
+    List<AutoAssemblyDecision> choices =
+        all.arrays().stream()
+            .map(uuid ->
+                names.containsKey(uuid)
+                    ? new AutoAssemblyDecision(
+                        names.get(uuid), Optional.of(uuid), new Verdict.Running())
+                    : of(all.ofArray(uuid), looker))
+            .toList();
+    return choices.stream()
+        .map(choice -> choice.rejectIfNameIsAmbiguous(choices, running))
+        .toList();
+  }
+
+  /**
+   * Returns the decision for one array. The freshest superblock is authoritative, regardless of
+   * which disk was found first.
+   */
+  private static AutoAssemblyDecision of(ScannedDiskSet members, ScanningNode looker) {
+    MemberDiskScanner.FoundMember freshest =
+        Collections.max(
+            members.list(), Comparator.comparingLong(found -> found.superblock().events()));
+    return new AutoAssemblyDecision(
+        freshest.arrayName(),
+        Optional.of(freshest.array()),
+        verdict(freshest, members.names(), looker));
+  }
+
+  /**
+   * Rejects this array if another array has the same name. None of the arrays with that name is
+   * assembled, because the order in which they were found is arbitrary.
+   */
+  private AutoAssemblyDecision rejectIfNameIsAmbiguous(
+      List<AutoAssemblyDecision> all, Map<String, UUID> running) {
+    if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
+      return this;
+    }
+    List<String> others =
+        Stream.concat(
+                Optional.ofNullable(running.get(name)).stream(),
+                all.stream()
+                    .filter(other -> !other.uuid().equals(uuid) && other.name().equals(name))
+                    .filter(other -> other.verdict() instanceof Verdict.Start)
+                    .flatMap(other -> other.uuid().stream()))
+            .map(MdUuid::format)
+            .toList();
+    return others.isEmpty()
+        ? this
+        : new AutoAssemblyDecision(
+            name,
+            uuid,
+            new Verdict.Missing(
+                ("another array has the same name: %s; select one with %s, or by its"
+                        + " uuid in the configuration file")
+                    .formatted(
+                        String.join(", ", others),
+                        command(
+                            running.containsKey(name) ? "OTHER-NAME" : name, request.disks()))));
+  }
+
+  private static String command(String name, List<String> disks) {
+    return "mirrorctl assemble %s %s"
+        .formatted(
+            name,
+            disks.stream()
+                .map(PersistentDeviceNameResolver.HOST::best)
+                .map(ShellQuoter::of)
+                .collect(joining(" ")));
+  }
+
+  private static Verdict verdict(
+      MemberDiskScanner.FoundMember freshest, List<String> disks, ScanningNode looker) {
+    String name = freshest.arrayName();
+    Optional<Verdict> foreign =
+        freshest.kind() == BitmapKind.CLUSTERED
+            ? otherCluster(freshest, looker)
+            : otherHost(freshest, disks, looker);
+    if (foreign.isPresent()) {
+      return foreign.get();
+    }
+    if (!ArrayNameValidator.isValid(name)) {
+      return new Verdict.Missing(
+          "the name in its superblocks is not a valid array name; list the array by its"
+              + " uuid in the configuration file and name it there");
+    }
+    return new Verdict.Start(NodeRequest.Assemble.of(name, disks));
+  }
+
+  private static Optional<Verdict> otherCluster(
+      MemberDiskScanner.FoundMember member, ScanningNode looker) {
+    String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
+    if (looker.cluster().isEmpty()) {
+      return foreign(
+          "the array is for the nodes of %s, and this node belongs to none".formatted(cluster));
+    }
+    return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
+        ? Optional.empty()
+        : foreign(
+            "the array is for the nodes of %s, and this node belongs to cluster %s"
+                .formatted(cluster, looker.cluster().get()));
+  }
+
+  /**
+   * Rejects an array that was created on another host. Another host that sees the same disks may be
+   * using the array, and nothing on the disks would reveal that use.
+   */
+  private static Optional<Verdict> otherHost(
+      MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode looker) {
+    String full = member.superblock().setName();
+    String host = full.substring(0, Math.max(0, full.indexOf(':')));
+    if (HostName.matches(host, looker.host())) {
+      return Optional.empty();
+    }
+    String name = member.arrayName();
+    return foreign(
+        ("%s, which may be using it; if the array belongs to this node, start it with"
+                + " %s, or list it by its uuid in the configuration file")
+            .formatted(
+                host.isEmpty()
+                    ? "its superblocks do not record on which host it was created"
+                    : "it was created on host " + host,
+                command(ArrayNameValidator.isValid(name) ? name : "NAME", disks)));
+  }
+
+  private static Optional<Verdict> foreign(String reason) {
+    return Optional.of(new Verdict.Foreign(reason));
+  }
+}

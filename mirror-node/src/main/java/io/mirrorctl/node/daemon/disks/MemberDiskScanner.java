@@ -1,0 +1,389 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
+
+/**
+ * A scanner that finds array members among the node's configured disks by reading their
+ * superblocks. The scanner never writes, does not disturb other users of a disk, and opens only
+ * regular files and block devices.
+ *
+ * <p>Threading: any thread. A scan blocks until the slowest disk responds, which takes about 10 s
+ * for an unresponsive NBD server and at most 30 s.
+ */
+public final class MemberDiskScanner {
+  private static final System.Logger LOG = System.getLogger(MemberDiskScanner.class.getName());
+
+  /**
+   * The timeout for probing a disk, which equals the default time that arrays wait for their disks.
+   */
+  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
+
+  private final ImmutableList<String> patterns;
+  private final OpenDiskSet.Opener opener;
+  private final Duration longest;
+  private final Env env;
+  private volatile List<String> remembered = List.of();
+
+  /**
+   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk
+   * responds.
+   */
+  private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
+
+  /**
+   * Creates a scanner.
+   *
+   * @param patterns NBD URLs and absolute paths that may contain {@code *}, {@code ?} and {@code
+   *     [...]}, as {@link #checkPattern} returns them
+   * @param disks opens the disks
+   */
+  public MemberDiskScanner(List<String> patterns, DiskOpener disks, Env env) {
+    this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), PROBE_TIMEOUT, env);
+  }
+
+  /**
+   * Creates a scanner with the given timeout.
+   *
+   * @param opener opens the disks for reading
+   * @param longest the timeout for probing one disk
+   */
+  MemberDiskScanner(List<String> patterns, OpenDiskSet.Opener opener, Duration longest, Env env) {
+    this.patterns = patterns.stream().map(DiskSearchPatterns::check).collect(toImmutableList());
+    this.opener = opener;
+    this.longest = longest;
+    this.env = env;
+  }
+
+  /**
+   * A disk with a superblock that can be assembled.
+   *
+   * @param disk the path or URL of the disk
+   * @param kind the type of the array's bitmap
+   * @param cluster the cluster name in the bitmap; empty if the bitmap is not clustered or cannot
+   *     be read
+   * @param traces the traces of the bitmap's slots
+   */
+  record FoundMember(
+      String disk,
+      Superblock superblock,
+      BitmapKind kind,
+      String cluster,
+      ImmutableList<RollbackDetectionCounter> traces) {
+    UUID array() {
+      return superblock.setUuid();
+    }
+
+    UUID device() {
+      return superblock.deviceUuid();
+    }
+
+    /** Returns the array name in the superblock, without the host. */
+    String arrayName() {
+      return superblock.arrayName();
+    }
+
+    /** Returns whether another disk may have this disk's name after the next boot. */
+    boolean hasKernelAssignedName() {
+      return PersistentDeviceNameResolver.HOST.isKernelAssigned(disk);
+    }
+
+    /** Returns whether one of the names refers to this disk. */
+    boolean isAt(Collection<String> names) {
+      return DiskSearchPatterns.isAmong(disk, names);
+    }
+
+    /**
+     * Returns whether the other disk shows that the array has changed since this disk was last
+     * updated.
+     */
+    boolean isOlderThan(FoundMember other) {
+      return superblock.events() < other.superblock.events() || lacksWritesOf(other);
+    }
+
+    /**
+     * Returns whether the write traces alone show that this disk is older than the other. Event
+     * counts are ignored, because a disk may miss the latest update in a crash.
+     */
+    boolean lacksWritesOf(FoundMember other) {
+      return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
+          .anyMatch(slot -> traces.get(slot).isOlderThan(other.traces.get(slot)));
+    }
+  }
+
+  /**
+   * The result of a scan.
+   *
+   * @param looked the number of disks that were probed
+   * @param leftOut the disks that could not be read, or that may have been reused for something
+   *     else since they were members, each with the reason
+   */
+  public record Result(
+      int looked, ImmutableList<FoundMember> members, ImmutableList<String> leftOut) {
+    boolean has(UUID array) {
+      return members.stream().anyMatch(found -> found.array().equals(array));
+    }
+
+    /** Returns a copy that includes members that were found elsewhere. */
+    Result with(List<FoundMember> more) {
+      return new Result(
+          looked + more.size(),
+          ImmutableList.<FoundMember>builder().addAll(members).addAll(more).build(),
+          leftOut);
+    }
+  }
+
+  /** The result of probing one disk. */
+  sealed interface ProbeResult {
+    /** Returns the disk's metadata, if it has a superblock that can be assembled. */
+    default Optional<FoundMember> member() {
+      return Optional.empty();
+    }
+
+    /**
+     * Returns a message that names the disk and explains why the disk is not a member of the
+     * requested array.
+     */
+    String whyNot();
+
+    /**
+     * A disk that belongs to an array.
+     *
+     * @param hasCorruptLog whether the disk's bad-block log cannot be read, so that an assembly
+     *     refuses the disk
+     */
+    record Member(FoundMember found, boolean hasCorruptLog) implements ProbeResult {
+      @Override
+      public Optional<FoundMember> member() {
+        return Optional.of(found);
+      }
+
+      @Override
+      public String whyNot() {
+        return "%s belongs to array %s (%s)"
+            .formatted(found.disk(), found.arrayName(), MdUuid.format(found.array()));
+      }
+    }
+
+    /** A disk that is readable and belongs to no array. */
+    record NonMember(String whyNot) implements ProbeResult {}
+
+    /**
+     * A disk that cannot be opened or read, or a former member that may have been reused for other
+     * data.
+     */
+    record Excluded(String whyNot) implements ProbeResult {}
+  }
+
+  /**
+   * Returns the pattern in the form in which its disks will be named.
+   *
+   * @throws IllegalArgumentException if the pattern cannot match any disk
+   */
+  public static String checkPattern(String pattern) {
+    return DiskSearchPatterns.check(pattern);
+  }
+
+  /**
+   * Returns the path or URL of the disk with the given device UUID. Returns empty if no disk or
+   * more than one disk has that UUID. If several disks match, the node logs their names instead of
+   * guessing which copy is intended.
+   */
+  public Optional<String> find(UUID device) {
+    List<String> found =
+        probe().members().stream()
+            .filter(member -> member.device().equals(device))
+            .map(FoundMember::disk)
+            .toList();
+    if (found.size() > 1) {
+      LOG.log(
+          Level.WARNING,
+          "{0} all have the device UUID {1}, so none of them is used; exclude the"
+              + " copies from the disks to scan",
+          String.join(", ", found),
+          MdUuid.format(device));
+      return Optional.empty();
+    }
+    return found.stream().findFirst();
+  }
+
+  /** Probes all disks. */
+  Result probe() {
+    List<String> names = disks();
+    List<ProbeResult> sights = probe(names);
+    return new Result(
+        names.size(),
+        ScannedDiskSet.among(sights).list(),
+        sights.stream()
+            .filter(ProbeResult.Excluded.class::isInstance)
+            .map(ProbeResult::whyNot)
+            .collect(toImmutableList()));
+  }
+
+  /** Returns whether this disk is among the configured or remembered ones. */
+  public boolean covers(String disk) {
+    return DiskSearchPatterns.isAmong(disk, disks());
+  }
+
+  /** Returns the names of all existing disks that match the patterns. */
+  List<String> disks() {
+    return DiskSearchPatterns.expand(
+        Stream.concat(patterns.stream(), remembered.stream()).distinct().toList());
+  }
+
+  /**
+   * Sets the patterns of the remembered arrays, which are searched in addition to the configured
+   * ones.
+   */
+  public void setRememberedDisks(List<String> disks) {
+    remembered = List.copyOf(disks);
+  }
+
+  /** Returns whether any disks are configured or remembered. */
+  public boolean hasPatterns() {
+    return !patterns.isEmpty() || !remembered.isEmpty();
+  }
+
+  /** Probes the given disks, regardless of the configuration. */
+  ImmutableList<ProbeResult> probe(List<String> names) {
+    return probe(names, true);
+  }
+
+  /**
+   * Probes disks that were explicitly named as members. The caller decides whether to use a disk
+   * that has other content.
+   */
+  ImmutableList<ProbeResult> probeNamed(List<String> names) {
+    return probe(names, false);
+  }
+
+  /** Opens disks for reading. */
+  OpenDiskSet open(List<String> names) throws IOException {
+    return OpenDiskSet.open(names, opener);
+  }
+
+  /**
+   * Probes the given disks concurrently.
+   *
+   * @param judged whether to check for other content on the disks, in addition to their superblocks
+   */
+  private ImmutableList<ProbeResult> probe(List<String> names, boolean judged) {
+    List<CompletableFuture<ProbeResult>> sights =
+        names.stream().map(disk -> startProbe(disk, judged)).toList();
+    return sights.stream().map(CompletableFuture::join).collect(toImmutableList());
+  }
+
+  /**
+   * Starts probing a disk. An unresponsive disk must delay neither the other disks nor the node.
+   */
+  private CompletableFuture<ProbeResult> startProbe(String disk, boolean judged) {
+    var silence = new ProbeResult.Excluded(disk + ": it does not answer");
+    if (unresponsive.contains(disk)) {
+      return CompletableFuture.completedFuture(silence);
+    }
+    CompletableFuture<ProbeResult> sight =
+        CompletableFuture.supplyAsync(() -> probeDisk(disk, judged), env.ioOrHere());
+    return sight
+        .copy()
+        .completeOnTimeout(silence, longest.toMillis(), TimeUnit.MILLISECONDS)
+        .whenComplete((seen, _) -> {
+          if (silence.equals(seen)) {
+            unresponsive.add(disk);
+            BackgroundTasks.onCompletion(sight, (_, _) -> unresponsive.remove(disk));
+          }
+        });
+  }
+
+  private ProbeResult probeDisk(String disk, boolean judged) {
+    try (BlockDevice device = opener.open(disk)) {
+      MemberMetadata metadata = MemberMetadata.read(device);
+      Optional<String> owner = judged ? DiskReuseDetector.find(device, metadata) : Optional.empty();
+      if (owner.isPresent()) {
+        return new ProbeResult.Excluded(
+            "%s: it has %s, which may be newer than its md superblock; %s"
+                .formatted(
+                    disk,
+                    owner.get(),
+                    "use another disk to keep that data. Otherwise, assemble NAME DISK... --force"
+                        + " uses this disk as a member, and that data is lost"));
+      }
+      return switch (metadata.superblock()) {
+        case SuperblockReadResult.Valid(Superblock superblock) ->
+            new ProbeResult.Member(
+                new FoundMember(
+                    disk,
+                    superblock,
+                    metadata.bitmapKind(),
+                    cluster(metadata),
+                    traces(device, metadata)),
+                metadata.badBlockLog() instanceof BadBlockLogReadResult.Corrupt);
+        case SuperblockReadResult.Absent absent ->
+            new ProbeResult.NonMember(
+                "%s is not a member of an array: %s".formatted(disk, absent.reason()));
+        case SuperblockReadResult.Corrupt corrupt ->
+            new ProbeResult.NonMember(
+                "%s has a damaged superblock: %s is %s, expected %s"
+                    .formatted(disk, corrupt.field(), corrupt.found(), corrupt.expected()));
+        case SuperblockReadResult.Unsupported unsupported ->
+            new ProbeResult.NonMember(
+                "%s cannot be used: %s".formatted(disk, unsupported.reason()));
+      };
+    } catch (IOException e) {
+      return new ProbeResult.Excluded(e.getMessage());
+    }
+  }
+
+  /**
+   * Reads the traces of all slots. An unreadable trace counts as absent, because an array does not
+   * need traces to start.
+   */
+  private static ImmutableList<RollbackDetectionCounter> traces(
+      BlockDevice device, MemberMetadata metadata) {
+    var traces = ImmutableList.<RollbackDetectionCounter>builder();
+    for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
+      try {
+        traces.add(metadata.readTrace(device, slot));
+      } catch (IOException e) {
+        traces.add(RollbackDetectionCounter.NONE);
+      }
+    }
+    return traces.build();
+  }
+
+  private static String cluster(MemberMetadata metadata) {
+    return metadata.bitmapKind() == BitmapKind.CLUSTERED
+            && !metadata.bitmapHeaders().isEmpty()
+            && metadata.bitmapHeaders().getFirst()
+                instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)
+        ? header.clusterName()
+        : "";
+  }
+}

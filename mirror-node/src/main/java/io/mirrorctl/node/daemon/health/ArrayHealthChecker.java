@@ -1,0 +1,169 @@
+package io.mirrorctl.node.daemon.health;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.internal.integrity.DamagedSectorCounts;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+
+/**
+ * Finds the problems of one running array: its redundancy, and the errors and stalls that its
+ * clients experience.
+ *
+ * <p>Threading: one thread at a time calls {@link #find}, which never blocks.
+ */
+final class ArrayHealthChecker {
+  /** A request that has waited this long counts as stalled. */
+  static final long STALL_MILLIS = 5_000;
+
+  private final RunningArray array;
+  private final String name;
+  private final MemberDiskHealthCheck members;
+  private volatile Optional<String> overruled = Optional.empty();
+
+  ArrayHealthChecker(RunningArray array, MemberDiskHealthCheck members) {
+    this.array = array;
+    this.name = array.name();
+    this.members = members;
+  }
+
+  void onEvent(ArrayEvent event) {
+    if (event instanceof ArrayEvent.Overruled(String reason)) {
+      overruled = Optional.of(reason);
+    } else if (event instanceof ArrayEvent.SyncFinished finished
+        && finished.action().equals("repair")) {
+      array.clients().failures().forgetReads();
+    }
+  }
+
+  MemberDiskHealthCheck members() {
+    return members;
+  }
+
+  /**
+   * Reports the array's current problems to {@code out}.
+   *
+   * @param clusterDelay why the cluster may be delaying I/O to shared arrays
+   */
+  void find(Optional<String> clusterDelay, Consumer<HealthFinding> out) {
+    if (overruled.isPresent()) {
+      out.accept(
+          finding(
+              ProblemCode.ARRAY_OVERRULED,
+              "Every request to %s fails: %s".formatted(name, overruled.get())));
+      return;
+    }
+    if (array.isOver()) {
+      out.accept(
+          finding(
+              ProblemCode.PATH_LOST,
+              name + " is out of service, and the node is waiting for its disks to close"));
+      return;
+    }
+    ArrayStatus status = array.status();
+    RedundancyCheck.find(array, status, out);
+    members.find(status, out);
+    findDamage(out);
+    array
+        .clients()
+        .failures()
+        .unresolved()
+        .ifPresent(cause ->
+            out.accept(
+                finding(
+                    ProblemCode.IO_ERRORS,
+                    "Clients of %s have received I/O errors: %s".formatted(name, cause))));
+    if (array.mirror().isOutOfSpace()) {
+      out.accept(
+          finding(
+              ProblemCode.OUT_OF_SPACE,
+              "%s cannot be written, because the storage under every member is full"
+                  .formatted(name)));
+    }
+    long waited = array.clients().inFlight().oldestMillis();
+    if (waited >= STALL_MILLIS) {
+      out.accept(
+          finding(
+                  ProblemCode.IO_STALLED,
+                  "Requests to %s are stalled%s"
+                      .formatted(
+                          name,
+                          stallCause(status, clusterDelay).map(" because "::concat).orElse("")))
+              .age(waited));
+    }
+    ArrayStatusReportBuilder.sync(status, array.sync())
+        .filter(sync -> sync.paused() && !ArrayStatusReportBuilder.computesChecksums(sync))
+        .ifPresent(sync ->
+            out.accept(
+                finding(
+                        ProblemCode.SYNC_PAUSED,
+                        "The %s of %s is paused".formatted(sync.action(), name))
+                    .planned(true)
+                    .advice("To resume it, run:")
+                    .command("mirrorctl sync %s --resume", name)));
+  }
+
+  private void findDamage(Consumer<HealthFinding> out) {
+    DamagedSectorCounts damage = array.mirror().damage().summary();
+    if (damage.damagedSectors() > 0) {
+      out.accept(
+          finding(
+                  ProblemCode.DATA_DAMAGED,
+                  "%d sectors of %s match their checksum on no disk"
+                      .formatted(damage.damagedSectors(), name))
+              .advice(
+                  "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents permanently instead, run:"
+                      .formatted(name))
+              .command("mirrorctl repair %s", name));
+    }
+    if (damage.differingSectors() > 0) {
+      HealthFinding differing =
+          finding(
+              ProblemCode.COPIES_DIFFER,
+              "%d sectors differ between the disks of %s"
+                  .formatted(damage.differingSectors(), name));
+      out.accept(
+          array.mirror().checksums().status().isPresent()
+              ? differing
+                  .advice("To repair the blocks that have a checksum and list the others, run:")
+                  .command("mirrorctl check %s --mend", name)
+              : differing.advice(
+                  "Decide which disk is correct, and run mirrorctl repair %s --from DISK."
+                      .formatted(name)));
+    }
+  }
+
+  private Optional<String> stallCause(ArrayStatus status, Optional<String> clusterDelay) {
+    String causes =
+        Stream.concat(
+                members.slowDisks(status).map("disk %s does not respond"::formatted),
+                clusterDelay.filter(_ -> array.shared().isPresent()).stream())
+            .collect(joining(" and "));
+    return causes.isEmpty()
+        ? array.mirror().waits().stream().findFirst().map(ArrayHealthChecker::describe)
+        : Optional.of(causes);
+  }
+
+  private static String describe(ArrayWait wait) {
+    return switch (wait) {
+      case ArrayWait.Held _ -> "a change of its members is in progress";
+      case ArrayWait.Suspended _ -> "another node is syncing the same range";
+      case ArrayWait.Unrecorded failure ->
+          "the failure of %s has not been recorded yet"
+              .formatted(String.join(", ", failure.disks()));
+      case ArrayWait.OtherDisk other -> "a different disk responds at " + other.disk();
+      case ArrayWait.BitmapWritesInFlight _ -> "the bitmap is being written";
+    };
+  }
+
+  private HealthFinding finding(ProblemCode code, String message) {
+    return new HealthFinding(code, name, name, message);
+  }
+}

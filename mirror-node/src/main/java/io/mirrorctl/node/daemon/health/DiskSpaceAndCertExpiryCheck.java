@@ -1,0 +1,72 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/** A health check that warns before a file system fills up or a certificate expires. */
+final class DiskSpaceAndCertExpiryCheck {
+  private static final long MIN_STATE_BYTES = 64 << 20;
+  private static final Duration RENEWAL_PERIOD = Duration.ofDays(30);
+
+  /**
+   * The resources of one process or disk.
+   *
+   * @param owner names the process in a sentence, such as "node n1"
+   */
+  record Source(String array, String subject, String owner, HostDiskSpaceAndCertExpiry resources) {
+    private HealthFinding finding(ProblemCode code, String message) {
+      return new HealthFinding(code, array, subject, message);
+    }
+  }
+
+  private DiskSpaceAndCertExpiryCheck() {}
+
+  static void find(List<Source> sources, Instant now, Consumer<HealthFinding> out) {
+    // Members in the same file system compete for its free space.
+    Map<Long, Long> demand = new HashMap<>();
+    sources.stream()
+        .flatMap(source -> source.resources().member().stream())
+        .forEach(space -> demand.merge(space.fileSystem(), space.unallocatedBytes(), Long::sum));
+    for (Source source : sources) {
+      HostDiskSpaceAndCertExpiry host = source.resources();
+      host.member()
+          .filter(space ->
+              space.unallocatedBytes() > 0
+                  && demand.getOrDefault(space.fileSystem(), 0L) > space.freeBytes())
+          .map(space ->
+              "The file system that holds %s has %s free, but its sparse members can grow by %s"
+                  .formatted(
+                      source.subject(),
+                      ByteSize.text(space.freeBytes()),
+                      ByteSize.text(demand.getOrDefault(space.fileSystem(), 0L))))
+          .ifPresent(message -> out.accept(source.finding(ProblemCode.MEMBER_SPACE_LOW, message)));
+      host.state()
+          .filter(state -> state.freeBytes() < MIN_STATE_BYTES)
+          .map(state ->
+              "The state directory %s of %s has only %s free"
+                  .formatted(state.path(), source.owner(), ByteSize.text(state.freeBytes())))
+          .ifPresent(message -> out.accept(source.finding(ProblemCode.STATE_SPACE_LOW, message)));
+      host.certificate()
+          .ifPresent(certificate -> {
+            Instant end = Instant.ofEpochMilli(certificate.notAfterMillis());
+            if (end.isBefore(now.plus(RENEWAL_PERIOD))) {
+              out.accept(
+                  source.finding(
+                      ProblemCode.CERTIFICATE_EXPIRING,
+                      "The certificate %s of %s %s at %s"
+                          .formatted(
+                              certificate.file(),
+                              source.owner(),
+                              end.isBefore(now) ? "expired" : "expires",
+                              end)));
+            }
+          });
+    }
+  }
+}

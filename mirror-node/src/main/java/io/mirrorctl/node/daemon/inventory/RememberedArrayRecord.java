@@ -1,0 +1,77 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.node.daemon.ArrayNameValidator;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/**
+ * The stored description of an array that starts automatically.
+ *
+ * @param disks the paths, patterns and URLs at which nodes search for the array's members
+ * @param forgotten whether the operator has run {@code stop --forget} for the array. The record is
+ *     flagged rather than deleted, so that nodes never mistake the loss of ZooKeeper's data for an
+ *     instruction to stop.
+ */
+record RememberedArrayRecord(
+    String name,
+    UUID uuid,
+    List<String> disks,
+    boolean readOnly,
+    boolean coherent,
+    boolean forgotten) {
+  RememberedArrayRecord {
+    ArrayNameValidator.check(name);
+    requireNonNull(uuid);
+    disks = disks.stream().map(MemberDiskScanner::checkPattern).distinct().sorted().toList();
+  }
+
+  static RememberedArrayRecord of(RunningArray array) {
+    return new RememberedArrayRecord(
+            array.name(),
+            array.uuid(),
+            List.of(),
+            array.request().readOnly(),
+            array.request().coherent(),
+            false)
+        .withDisksOf(array);
+  }
+
+  /**
+   * Returns a copy that includes the array's current members. The URL of a former disk server is
+   * dropped once the array is no longer degraded, because an unreachable server delays every scan.
+   * Local paths are kept, because they differ between hosts.
+   */
+  RememberedArrayRecord withDisksOf(RunningArray array) {
+    if (!array.uuid().equals(uuid)) {
+      return this;
+    }
+    ArrayStatus status = array.status();
+    Stream<String> kept =
+        disks.stream().filter(disk -> status.degraded() || !NbdUri.hasNbdScheme(disk));
+    Stream<String> current =
+        status.members().stream()
+            .filter(member -> !(member.state() instanceof MemberState.Faulty))
+            .map(member -> PersistentDeviceNameResolver.HOST.pattern(member.disk()));
+    return new RememberedArrayRecord(
+        name, uuid, Stream.concat(kept, current).toList(), readOnly, coherent, forgotten);
+  }
+
+  RememberedArrayRecord asForgotten() {
+    return new RememberedArrayRecord(name, uuid, disks, readOnly, coherent, true);
+  }
+
+  WantedArray wanted() {
+    return new WantedArray(name, List.of(), Optional.of(uuid), false, readOnly, coherent);
+  }
+}

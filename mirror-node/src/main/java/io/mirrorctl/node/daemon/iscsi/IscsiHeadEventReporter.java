@@ -1,0 +1,113 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * A monitor that reports state changes of a cluster's heads as events and log messages.
+ *
+ * <p>Threading: may be used by one thread at a time.
+ */
+final class IscsiHeadEventReporter {
+  private static final System.Logger LOG = System.getLogger(IscsiHeadEventReporter.class.getName());
+
+  /**
+   * How long an interlink outage must last before it is reported. Initiators do not notice shorter
+   * outages.
+   */
+  private static final Duration GRACE_PERIOD = Duration.ofSeconds(2);
+
+  private final EventFeed events;
+
+  /** The master of each LUN, keyed by array name. */
+  private final Map<String, String> masters = new HashMap<>();
+
+  /** The head to which the interlink has been reported as down, if any. */
+  private Optional<String> reportedDown = Optional.empty();
+
+  /** The peer head that the interlink is expected to reach. */
+  private Optional<String> peer = Optional.empty();
+
+  private Instant peerSince = Instant.MIN;
+
+  private List<String> withoutAddress = List.of();
+
+  IscsiHeadEventReporter(EventFeed events) {
+    this.events = events;
+  }
+
+  /**
+   * Reports changes of the masters and of the interlink. Must be called periodically.
+   *
+   * @param isInReserve whether the interlink connects two other heads, and is therefore expected to
+   *     be down on this node
+   */
+  void poll(IscsiHeadsStatus now, boolean isInReserve) {
+    for (IscsiHeadsStatus.Lun lun : now.luns()) {
+      if (lun.master().isPresent()) {
+        String master = lun.master().get();
+        String before = masters.put(lun.array(), master);
+        if (before != null && !before.equals(master)) {
+          events.publish(
+              NodeEventFactory.masterChanged(events.now(), lun.array(), master), LOG, Level.INFO);
+        }
+      }
+    }
+    now.link()
+        .ifPresent(
+            link -> poll(link, isInReserve ? Optional.empty() : link.node().or(() -> other(now))));
+  }
+
+  /**
+   * Reports each head that has no address of its own, unless the previous call already listed that
+   * head. The caller must periodically pass all heads that currently have no address of their own.
+   */
+  void pollPaths(List<String> nodes) {
+    for (String node : nodes) {
+      if (!withoutAddress.contains(node)) {
+        events.publish(NodeEventFactory.onePath(events.now(), node), LOG, Level.WARNING);
+      }
+    }
+    withoutAddress = nodes;
+  }
+
+  private static Optional<String> other(IscsiHeadsStatus now) {
+    return now.heads().stream()
+        .filter(head -> head.state().equals("up") && !head.node().equals(now.self()))
+        .map(IscsiHeadsStatus.Head::node)
+        .findFirst();
+  }
+
+  private void poll(IscsiHeadsStatus.Link link, Optional<String> other) {
+    Instant now = events.now();
+    if (!peer.equals(other)) {
+      peer = other;
+      peerSince = now;
+    }
+    if (link.state().equals("up")) {
+      if (reportedDown.isPresent()) { // The peer may be a different head by now.
+        String node = other.orElse(reportedDown.get());
+        events.publish(NodeEventFactory.interlinkUp(now, node), LOG, Level.INFO);
+      }
+      reportedDown = Optional.empty();
+    } else if (reportedDown.isEmpty()
+        && other.isPresent()
+        && link.since().plus(GRACE_PERIOD).isBefore(now)
+        && peerSince.plus(GRACE_PERIOD).isBefore(now)) {
+      reportedDown = other;
+      events.publish(
+          NodeEventFactory.interlinkDown(
+              now, other.get(), link.reason().orElse("the connection cannot be established")),
+          LOG,
+          Level.WARNING);
+    }
+  }
+}

@@ -1,0 +1,76 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.Lockspace;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * The logic that decides when the active head hands its failover targets to a standby head after
+ * losing an array. A standby head holds a shared lock while it runs every array that those targets
+ * need. The active head steps down only if a standby head holds that lock. An array that no head
+ * can reach therefore does not disrupt the other LUNs.
+ *
+ * <p>Threading: confined to one thread. No method waits for ZooKeeper.
+ */
+final class IscsiTargetHandoverPolicy {
+  /**
+   * How long an array must be missing before a failover, so that merely restarting the array does
+   * not cause one.
+   */
+  private static final Duration GRACE_PERIOD = Duration.ofSeconds(3);
+
+  private final Lock lock;
+  private final Env env;
+  private CompletableFuture<Boolean> request = CompletableFuture.completedFuture(false);
+  private boolean advertised;
+  private long nextProbeMillis;
+
+  IscsiTargetHandoverPolicy(Lockspace lockspace, Env env) {
+    this.lock = lockspace.lock("head-ready");
+    this.env = env;
+  }
+
+  /** Publishes whether this standby head could serve every LUN. Called periodically. */
+  void advertise(boolean ready) {
+    postponeProbe();
+    if (ready != advertised && request.isDone()) {
+      advertised = ready;
+      request = lock.convert(ready ? LockMode.PR : LockMode.NL).thenApply(_ -> false);
+    }
+  }
+
+  /**
+   * Returns whether this active head has to step down. Called periodically.
+   *
+   * @param ready whether this head runs the arrays of all its LUNs
+   */
+  boolean isDue(boolean ready) {
+    if (!request.isDone()) {
+      return false;
+    }
+    boolean standbyIsReady = request.exceptionally(_ -> false).join();
+    request = CompletableFuture.completedFuture(false);
+    if (ready || advertised || standbyIsReady) {
+      advertise(false);
+    } else if (env.millis() >= nextProbeMillis) {
+      postponeProbe();
+      request = lock.convert(LockRequest.to(LockMode.EX).orBusy()).thenCompose(this::wasBusy);
+    }
+    return !ready && standbyIsReady;
+  }
+
+  private CompletableFuture<Boolean> wasBusy(LockOutcome probe) {
+    return probe instanceof LockOutcome.Granted
+        ? lock.convert(LockMode.NL).thenApply(_ -> false)
+        : CompletableFuture.completedFuture(probe instanceof LockOutcome.Busy);
+  }
+
+  private void postponeProbe() {
+    nextProbeMillis = env.millis() + GRACE_PERIOD.toMillis();
+  }
+}

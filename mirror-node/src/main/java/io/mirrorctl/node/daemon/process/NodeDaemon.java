@@ -1,0 +1,422 @@
+package io.mirrorctl.node.daemon.process;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.NewArray;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.TlsKeys;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayStarter;
+import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
+import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
+import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
+import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
+import io.mirrorctl.node.daemon.arrays.RestartTolerantArrayDevice;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.commands.NodeRequestDispatcher;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
+import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
+import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
+import io.mirrorctl.node.daemon.inventory.RememberedArrays;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
+import io.mirrorctl.node.daemon.status.HttpEndpoint;
+import io.mirrorctl.node.daemon.status.NodeStatus;
+import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its
+ * cluster. It exports the arrays over NBD, and executes the commands that arrive over the control
+ * socket.
+ *
+ * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has
+ * acquired.
+ */
+public final class NodeDaemon implements Closeable {
+  private static final System.Logger LOG = System.getLogger(NodeDaemon.class.getName());
+
+  private final NodeConfig config;
+  private final Optional<ControlSocket> socket;
+  private final Optional<HttpEndpoint> http;
+  private final Optional<ClusterMembership> membership;
+  private final EventFeed events;
+  private final Env env;
+  private final DiskOpener disks;
+
+  private final RunningArrayRegistry arrays;
+  private final ArrayScanner scans;
+  private final RememberedArrays remembered;
+  private final NodeAddressRegistry directory;
+  private final NbdFrontEnd nbd;
+  private final IscsiFrontEnd iscsi;
+  private final LockAndWaitReportCollector insight;
+  private final NodeHealth health;
+  private final NodeStatus status;
+  private final NodeRequestDispatcher service;
+  private final Optional<ControlServer> control;
+  private boolean closed;
+
+  /** Creates the node's components in dependency order. */
+  NodeDaemon(
+      NodeConfig config,
+      Optional<ControlSocket> socket,
+      Optional<HttpEndpoint> http,
+      Optional<ClusterMembership> membership,
+      EventFeed events,
+      Env env) {
+    this.config = config;
+    this.socket = socket;
+    this.http = http;
+    this.membership = membership;
+    this.events = events;
+    this.env = env;
+    this.disks = new DiskOpener(config.diskTls(), "node " + config.name());
+    var search = new MemberDiskScanner(config.scan().disks(), disks, env);
+    var startup = new StartupAssemblyList(config.arrays(), config.scan());
+    var last = new LastKnownDisks(config.scan().last());
+    var catalog = new DiskCatalog(search, startup, last, PersistentDeviceNameResolver.HOST::all);
+    var announcements = new PeerAddedDiskLocator(disks, search, events, env);
+    var starter =
+        new ArrayStarter(
+            config.name(),
+            config.diskTimeout(),
+            disks,
+            membership,
+            announcements,
+            new DegradedStartPolicy(config.scan(), membership, env),
+            env);
+    var next = new RestartStateRecorder(startup, last, events, env);
+    this.arrays = new RunningArrayRegistry(starter, catalog, next, events, env);
+    arrays.beforeUse(array -> DiscardedDataFileStore.attach(config, array));
+    arrays.beforeUse(new AutomaticReAddStarter(config, arrays, disks, search, env)::watch);
+    var looker =
+        new AutoAssemblyDecision.ScanningNode(
+            membership.map(ClusterMembership::cluster), HostName.local());
+    this.scans = new ArrayScanner(config.name(), config.scan(), catalog, looker, arrays, env);
+    this.remembered =
+        new RememberedArrays(
+            config,
+            membership,
+            arrays,
+            scans,
+            search,
+            array -> ask(new NodeRequest.Stop(array)),
+            env);
+    this.directory = new NodeAddressRegistry(config, membership);
+    this.nbd =
+        new NbdFrontEnd(
+            config, socket(), next::attachLock, starter::nameOf, directory::publish, env);
+    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.claims(), membership, events, env);
+    arrays.offerThrough(nbd);
+    arrays.offerThrough(iscsi);
+    var slots = new SlotOwnerLookup(config.name(), membership);
+    this.insight = new LockAndWaitReportCollector(slots, arrays, scans, announcements, env);
+    this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
+    this.status =
+        new NodeStatus(
+            config, slots, arrays, scans, remembered, iscsi, insight, health, events, env);
+    this.service =
+        new NodeRequestDispatcher(
+            config,
+            slots,
+            arrays,
+            scans,
+            iscsi,
+            insight,
+            health,
+            announcements,
+            remembered,
+            directory,
+            nbd::attachAddresses,
+            events,
+            env);
+    this.control = socket.map(open -> new ControlServer(open, service::serve, env));
+  }
+
+  /** Starts a node. The node is serving when this method returns. */
+  public static NodeDaemon start(NodeConfig config, Env env)
+      throws IOException, InterruptedException {
+    return start(config, env, () -> false);
+  }
+
+  /**
+   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the start to be cancelled. A
+   * cancelled start assembles no further arrays and fails. If the node loses its session or is
+   * ejected during startup, the start is retried, unless the previous attempt could not be cleaned
+   * up completely. The start fails if the node is not in its cluster after two minutes.
+   *
+   * @param unwanted returns whether the start is cancelled; polled before each array and while the
+   *     node waits to join its cluster
+   */
+  public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier unwanted)
+      throws IOException, InterruptedException {
+    IscsiFrontEnd.check(config);
+    TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
+    return new NodeStarter(config, env, unwanted).run();
+  }
+
+  void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
+    http.ifPresent(endpoint -> endpoint.setSource(status));
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.load();
+    }
+    for (NodeRequest.Assemble array : config.arrays()) {
+      checkNotCancelled(unwanted);
+      arrays.assemble(array, Optional.empty());
+    }
+    scans.begin(unwanted);
+    remembered.start(unwanted);
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.configure();
+    }
+    checkNotCancelled(unwanted);
+    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.serve(unwanted);
+    }
+    membership.ifPresent(in -> in.startAutoRejoin(iscsi.tenantsAround(arrays)));
+    insight.start();
+    control.ifPresent(ControlServer::start);
+    status.start();
+  }
+
+  private void checkNotCancelled(BooleanSupplier unwanted) throws InterruptedIOException {
+    if (unwanted.getAsBoolean()) {
+      throw new InterruptedIOException("node %s was asked to stop".formatted(name()));
+    }
+  }
+
+  Optional<ClusterMembership> membership() {
+    return membership;
+  }
+
+  /**
+   * Handles the loss of cluster membership during startup. Returns when no I/O to the node's
+   * clustered arrays remains.
+   */
+  void awaitHalted(String reason) throws IOException {
+    arrays.halted(reason);
+    membership.orElseThrow().awaitSilence();
+  }
+
+  public String name() {
+    return config.name();
+  }
+
+  /** Returns the path of the control socket, if the node has one. */
+  public Optional<Path> socket() {
+    return socket.map(ControlSocket::path);
+  }
+
+  /** Executes a request as if it had arrived over the control socket. */
+  public <A> A ask(NodeRequest<A> request) throws IOException {
+    try {
+      return service.serve(request, ControlServer.Listener.NO_OP);
+    } catch (DeviceException e) {
+      throw advised(e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  /**
+   * Creates an array and starts it.
+   *
+   * @throws IOException if the array was not created, or was created but not started; the message
+   *     says which
+   */
+  public void create(NewArray wanted) throws IOException {
+    NewArray named = wanted.withNames(DiskOpener::name);
+    arrays.checkFree(named.name());
+    try {
+      createOnDisks(named);
+    } catch (DeviceException e) {
+      throw advised(e);
+    }
+    try {
+      var _ = ask(NodeRequest.Assemble.of(named.name(), named.allDisks()));
+    } catch (IOException e) {
+      throw new IOException(
+          "%s was created but is not running yet: %s".formatted(named.name(), e.getMessage()), e);
+    }
+  }
+
+  /**
+   * Creates an array for the node's cluster if it has one, and for its host otherwise.
+   *
+   * @param wanted the array, with its disks given by their {@linkplain DiskOpener#name names}
+   */
+  private void createOnDisks(NewArray wanted) throws IOException {
+    Optional<String> cluster =
+        wanted.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
+    try (OpenDiskSet open = OpenDiskSet.toOverwrite(disks, wanted.allDisks())) {
+      if (cluster.isPresent() && !wanted.force()) {
+        SharedDiskCheck.check(open.devices());
+      }
+      ArrayCreation.plan(wanted.on(open.devices(), cluster), env).overwrite();
+    }
+  }
+
+  private static DeviceException advised(DeviceException e) {
+    return new DeviceException(e.failure(), CommandFailure.of(e).text(), e);
+  }
+
+  /**
+   * Returns the block device of an array for programs in this process. Closing the device has no
+   * effect. Requests fail while the array is offline. After the array restarts, the next flush
+   * fails if earlier writes were not flushed.
+   */
+  public BlockDevice device(String array) throws IOException {
+    return RestartTolerantArrayDevice.named(array, arrays);
+  }
+
+  /**
+   * Calls a listener for each future event, in order and on a dedicated thread.
+   *
+   * @return a handle that unregisters the listener when it is closed; stopping the node also
+   *     unregisters the listener
+   */
+  public Closeable listen(Consumer<NodeEvent> listener) {
+    return events.listen(listener, env.io());
+  }
+
+  /** Includes the problems of the host's attachments in the node's health. The query may block. */
+  public void watchAttachments(Await.Task<List<Problem>> query) {
+    health.watchAttachments(query);
+  }
+
+  /**
+   * Exports all current and future arrays over NBD.
+   *
+   * @return the listening addresses, with the ports that the system chose
+   */
+  public synchronized List<Endpoint> export(Endpoint... addresses) throws IOException {
+    if (closed) {
+      throw ArrayException.failed("node %s has stopped".formatted(name()));
+    }
+    return nbd.listen(addresses);
+  }
+
+  /** Returns the addresses at which NBD clients connect, with the ports that the system chose. */
+  public List<Endpoint> nbdAddresses() {
+    return nbd.addresses();
+  }
+
+  /**
+   * Returns the addresses at which iSCSI initiators connect, with the ports that the system chose.
+   * The list is empty while another node of the cluster serves the initiators.
+   */
+  public List<Endpoint> iscsiAddresses() {
+    return iscsi.addresses();
+  }
+
+  /** Returns the address of the HTTP status server, with the port that the system chose. */
+  public Optional<HttpAddress> httpAddress() {
+    return http.map(HttpEndpoint::address);
+  }
+
+  /** Returns the line that the process prints when it is ready to serve. */
+  public String readyLine() {
+    return "ready name=%s socket=%s%s%s%s"
+        .formatted(
+            name(),
+            socket().map(Path::toString).orElse(""),
+            arrays.frontEnds().stream().map(ProtocolFrontEnd::readyWords).collect(joining()),
+            httpAddress().map(address -> " http=" + address).orElse(""),
+            membership.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
+  }
+
+  /**
+   * Stops the node. The node completes the requests of clients and initiators, stops the arrays and
+   * records the stop in their superblocks, leaves its cluster, and closes all components. If
+   * ZooKeeper is unreachable, the attempt to leave delays this method by at most about a minute.
+   */
+  @Override
+  public synchronized void close() throws IOException {
+    if (closed) {
+      return;
+    }
+    closed = true;
+    status.close();
+    service.announceStop();
+    insight.close();
+    membership.ifPresent(ClusterMembership::prepareToLeave);
+    end();
+    LOG.log(Level.INFO, "node {0} has stopped", name());
+  }
+
+  /**
+   * Terminates the node without leaving its cluster. The other nodes and the disks of clustered
+   * arrays see the same effect as if the process had been killed. The node's I/O has ended when
+   * this method returns. Arrays that only this node uses are stopped.
+   */
+  public synchronized void kill() {
+    if (closed) {
+      return;
+    }
+    closed = true;
+    status.close();
+    insight.close();
+    membership.ifPresent(ClusterMembership::kill);
+    arrays.halted("the node was killed");
+    try {
+      end();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "node {0} was killed: {1}", name(), e.getMessage());
+    }
+  }
+
+  /** Closes all components. The arrays are stopped even if another component fails to close. */
+  private void end() throws IOException {
+    remembered.close();
+    arrays.aboutToStop();
+    try (Closer inReverse = Closer.create()) {
+      http.ifPresent(inReverse::register);
+      inReverse.register(events::close);
+      socket.ifPresent(inReverse::register);
+      membership.ifPresent(inReverse::register);
+      arrays.frontEnds().forEach(inReverse::register);
+      inReverse.register(arrays::end);
+      arrays.frontEnds().forEach(frontEnd -> inReverse.register(frontEnd::disconnectClients));
+      control.ifPresent(inReverse::register);
+    }
+  }
+}

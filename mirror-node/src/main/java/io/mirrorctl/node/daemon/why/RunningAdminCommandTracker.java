@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.why;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.util.List;
+import java.util.Optional;
+import java.util.StringJoiner;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import tools.jackson.databind.JsonNode;
+
+/**
+ * Tracks the operator commands that this node is still executing, excluding queries.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+public final class RunningAdminCommandTracker {
+  private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
+  private final Env env;
+
+  RunningAdminCommandTracker(Env env) {
+    this.env = env;
+  }
+
+  /** A command that is being executed. Closing this object marks the command as finished. */
+  public final class Running implements AutoCloseable {
+    /** The command, approximately as the operator typed it. */
+    final String text;
+
+    /** The array to which the command applies, if any. */
+    final Optional<String> array;
+
+    final long sinceMillis = env.millis();
+
+    private Running(String text, Optional<String> array) {
+      this.text = text;
+      this.array = array;
+    }
+
+    @Override
+    public void close() {
+      running.remove(this);
+    }
+  }
+
+  /** Registers the request as running, unless it is a query. */
+  Running begin(NodeRequest<?> request) {
+    JsonNode json = ControlSocketJsonSettings.MAPPER.valueToTree(request);
+    String word = json.path("do").asString("");
+    var text = new StringJoiner(" ").add(typed(request, word));
+    for (String key : List.of("array", "disk", "node")) {
+      if (json.path(key).isString()) {
+        text.add(json.get(key).asString());
+      }
+    }
+    var one = new Running(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
+    if (!(request instanceof NodeRequest.Query)) {
+      running.add(one);
+    }
+    return one;
+  }
+
+  private static String typed(NodeRequest<?> request, String word) {
+    return switch (request) {
+      case NodeRequest.Scrub scrub -> scrub(scrub);
+      case NodeRequest.ChangeTarget change -> change.target().typed();
+      default -> word;
+    };
+  }
+
+  private static String scrub(NodeRequest.Scrub request) {
+    return request.repair() ? "repair" : "check";
+  }
+
+  /** Returns the running commands in order of arrival. */
+  List<Running> all() {
+    return List.copyOf(running);
+  }
+}

@@ -1,0 +1,212 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.TargetOperations.refused;
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * The operator commands for the heads that serve targets jointly. Each method returns a sentence
+ * that describes what was done, or fails with the reason.
+ *
+ * <p>Threading: may be called from any thread; the methods wait for disks.
+ */
+public final class IscsiHaAdminOperations {
+  private final String node;
+  private final ServedTargets served;
+  private final LunMasterElection masters;
+  private final IscsiHeadRegistry roster;
+  private final Env env;
+
+  IscsiHaAdminOperations(
+      String node,
+      ServedTargets served,
+      LunMasterElection masters,
+      IscsiHeadRegistry roster,
+      Env env) {
+    this.node = node;
+    this.served = served;
+    this.masters = masters;
+    this.roster = roster;
+    this.env = env;
+  }
+
+  /** An operation on a LUN, which returns the reason if it cannot be performed. */
+  private interface Move {
+    Optional<String> make(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
+  }
+
+  /**
+   * Runs an operation on all LUNs concurrently, because each may have to wait for a disk. Returns
+   * the reasons for any failures, by array.
+   */
+  private Map<String, String> forEachLun(Move move) {
+    var reasons = new ConcurrentHashMap<String, String>();
+    var all = new ArrayList<CompletableFuture<Void>>();
+    for (LogicalUnitFactory.Unit unit : served.units().values()) {
+      Runnable one =
+          () -> make(move, unit).ifPresent(why -> reasons.put(unit.medium().name(), why));
+      all.add(CompletableFuture.runAsync(one, env.ioOrHere()));
+    }
+    CompletableFuture.allOf(all.toArray(CompletableFuture[]::new)).join();
+    return reasons;
+  }
+
+  private static Optional<String> make(Move move, LogicalUnitFactory.Unit unit) {
+    try {
+      return move.make(unit.array(), unit);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return Optional.of("the command was interrupted");
+    }
+  }
+
+  /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
+  void handOver() {
+    Map<String, String> _ = forEachLun(masters::handOver);
+  }
+
+  /** Transfers the mastership of all of this head's LUNs to other heads. */
+  public String failOver() throws CommandException {
+    // Abstain first, because this head may have rejoined less than half a minute ago and may be
+    // about to become the master again.
+    masters.abstain();
+    List<String> led = masteredLuns();
+    if (led.isEmpty()) {
+      return "%s is not the master of any LUN".formatted(node);
+    }
+    Map<String, String> reasons = forEachLun(masters::handOver);
+    List<String> left = masteredLuns();
+    if (!left.isEmpty()) {
+      throw refused(
+          "%s is still the master of %s"
+              .formatted(
+                  node,
+                  left.stream()
+                      .map(array ->
+                          "%s: %s"
+                              .formatted(
+                                  array, reasons.getOrDefault(array, "it became the master again")))
+                      .collect(joining("; "))));
+    }
+    return "%s is not the master of %s any more".formatted(node, String.join(", ", led));
+  }
+
+  private List<IscsiHeadsStatus.Lun> luns() {
+    return new IscsiHeadsStatusBuilder(node, roster.heads(), served, Map.of()).luns();
+  }
+
+  private List<String> masteredLuns() {
+    return luns().stream()
+        .filter(lun -> lun.master().equals(Optional.of(node)))
+        .map(IscsiHeadsStatus.Lun::array)
+        .toList();
+  }
+
+  /** Makes the preferred head of each LUN its master. */
+  public String failBack() throws CommandException {
+    Map<String, String> reasons = forEachLun(masters::failBack);
+    List<String> others =
+        luns().stream()
+            .filter(lun -> lun.preferred().isPresent() && !lun.master().equals(lun.preferred()))
+            .map(lun ->
+                "%s is not the master of %s: %s"
+                    .formatted(
+                        lun.preferred().get(),
+                        lun.array(),
+                        reasons.getOrDefault(lun.array(), "another node became the master again")))
+            .toList();
+    if (!others.isEmpty()) {
+      throw refused(String.join("; ", others));
+    }
+    return "each LUN has its preferred master";
+  }
+
+  /**
+   * Sets the preferred master of a LUN.
+   *
+   * @param head the name or number of the head
+   */
+  public String prefer(String array, String head) throws CommandException {
+    LogicalUnitFactory.Unit lun = lun(array);
+    IscsiHeadRegistration to = find(head).entry();
+    LunMasterAssignment before = lun.state().record().roles();
+    // A head that is already preferred may have given up the mastership, in which case the LUN
+    // fails back to that head.
+    boolean isOld = before.preferred().equals(Optional.of(to.group()));
+    Optional<String> why =
+        make(
+            (uuid, unit) ->
+                isOld
+                    ? masters.failBack(uuid, unit)
+                    : masters.change(unit, roles -> roles.withPreferred(to.group())),
+            lun);
+    if (why.isPresent() && isOld) {
+      return "%s prefers %s, which is not its master now: %s"
+          .formatted(array, to.node(), why.get());
+    }
+    if (why.isPresent()) {
+      throw refused("%s prefers the same node as before: %s".formatted(array, why.get()));
+    }
+    return "%s prefers %s, which is its master whenever that node is available"
+        .formatted(array, to.node());
+  }
+
+  private LogicalUnitFactory.Unit lun(String array) throws CommandException {
+    return served
+        .unit(array)
+        .orElseThrow(() ->
+            refused(
+                "%s is not a LUN that several nodes serve; to list those LUNs, run mirrorctl ha status"
+                    .formatted(array)));
+  }
+
+  /** Returns the head with the given name or number. */
+  IscsiHeadsSnapshot.Head find(String named) throws CommandException {
+    return roster.heads().all().values().stream()
+        .filter(head ->
+            head.entry().node().equals(named)
+                || Integer.toString(head.entry().group()).equals(named))
+        .findFirst()
+        .orElseThrow(() ->
+            refused(
+                "%s serves no targets with other nodes; mirrorctl ha status shows the nodes that do"
+                    .formatted(named)));
+  }
+
+  /** Makes the LUNs that prefer the given head prefer their current master instead. */
+  void clearPreference(IscsiHeadRegistration gone) throws CommandException {
+    Map<String, String> reasons =
+        forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));
+    if (!reasons.isEmpty()) {
+      throw refused(
+          "%s is still preferred by %s"
+              .formatted(
+                  gone.node(),
+                  reasons.entrySet().stream()
+                      .map(one -> "%s: %s".formatted(one.getKey(), one.getValue()))
+                      .collect(joining("; "))));
+    }
+  }
+
+  /**
+   * Removes the preference for a head. If the record still names that head as the master, the LUN's
+   * next master becomes the preferred head.
+   */
+  static LunMasterAssignment without(LunMasterAssignment roles, int group) {
+    return roles.preferred().equals(Optional.of(group))
+        ? new LunMasterAssignment(
+            roles.master().map(LunMasterAssignment.Master::group).filter(one -> one != group),
+            roles.master())
+        : roles;
+  }
+}

@@ -1,0 +1,70 @@
+package io.mirrorctl.node.targets;
+
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * One head's view of all heads, and the entry that it has published about itself.
+ *
+ * <p>Threading: safe to call from any thread, but only one thread at a time may publish.
+ */
+final class IscsiHeadRegistry {
+  private final int group;
+  private final ClusterTargetStore store;
+  private volatile IscsiHeadsSnapshot heads = IscsiHeadsSnapshot.NONE;
+
+  /** The entry that this head last published to the other heads. */
+  private Optional<IscsiHeadRegistration> published = Optional.empty();
+
+  /**
+   * Creates an empty roster.
+   *
+   * @param group the tag of this head's portal group
+   */
+  IscsiHeadRegistry(int group, ClusterTargetStore store) {
+    this.group = group;
+    this.store = store;
+  }
+
+  /**
+   * Returns the current snapshot of the heads. The same object is returned as long as nothing has
+   * changed, because each SCSI command checks for changes.
+   */
+  IscsiHeadsSnapshot heads() {
+    return heads;
+  }
+
+  /**
+   * Returns a snapshot of the heads that also reflects the nodes that have died since the last
+   * refresh.
+   */
+  IscsiHeadsSnapshot living() {
+    return heads.without(store::isGone);
+  }
+
+  /** Adopts the entries that the other heads have published. */
+  synchronized void updateOthers(IscsiHeadsSnapshot now) {
+    IscsiHeadsSnapshot.Head own = heads.all().get(group);
+    update(own == null ? now : now.with(own.entry()));
+  }
+
+  /** Updates this head's own entry locally. */
+  synchronized void updateSelf(IscsiHeadRegistration entry) {
+    update(living().with(entry));
+  }
+
+  private void update(IscsiHeadsSnapshot now) {
+    if (!now.equals(heads)) {
+      heads = now;
+    }
+  }
+
+  /** Updates this head's own entry and publishes it to all heads. */
+  void publish(IscsiHeadRegistration entry) throws IOException {
+    updateSelf(entry);
+    if (!published.equals(Optional.of(entry))) {
+      store.publish(entry);
+      published = Optional.of(entry);
+    }
+  }
+}

@@ -1,0 +1,192 @@
+package io.mirrorctl.node.targets;
+
+import com.google.common.collect.ImmutableSortedMap;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.function.LongPredicate;
+import java.util.stream.Stream;
+
+/**
+ * A snapshot of the nodes that serve a cluster's targets jointly, as one of them sees them.
+ *
+ * @param all the heads by portal group tag, including those that are offline
+ */
+record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
+  static final IscsiHeadsSnapshot NONE = new IscsiHeadsSnapshot(ImmutableSortedMap.of());
+
+  /**
+   * One head.
+   *
+   * @param isUp whether the incarnation in the head's entry is in the cluster
+   */
+  record Head(IscsiHeadRegistration entry, boolean isUp) {
+
+    /** Returns whether the head has the array of a LUN in use. */
+    boolean has(UUID array) {
+      return isUp && entry.arrays().contains(array.toString());
+    }
+
+    LunMasterAssignment.Master asMaster() {
+      return new LunMasterAssignment.Master(entry.group(), entry.incarnation());
+    }
+  }
+
+  IscsiHeadsSnapshot {
+    all = ImmutableSortedMap.copyOf(all);
+  }
+
+  static IscsiHeadsSnapshot of(Collection<Head> heads) {
+    ImmutableSortedMap.Builder<Integer, Head> all = ImmutableSortedMap.naturalOrder();
+    heads.forEach(head -> all.put(head.entry().group(), head));
+    return new IscsiHeadsSnapshot(all.build());
+  }
+
+  /** Returns the names of the heads that are currently serving. */
+  List<String> names() {
+    return serving().map(IscsiHeadRegistration::node).toList();
+  }
+
+  /**
+   * Returns the names of the serving heads that listen only on the wildcard address, and that the
+   * other heads therefore cannot advertise to hosts. The list is empty if fewer than two heads are
+   * serving.
+   */
+  List<String> withoutAddress() {
+    return serving().count() < 2
+        ? List.of()
+        : serving()
+            .filter(entry -> entry.addresses().isEmpty())
+            .map(IscsiHeadRegistration::node)
+            .toList();
+  }
+
+  private Stream<IscsiHeadRegistration> serving() {
+    return all.values().stream()
+        .filter(head -> head.isUp() && !head.entry().portals().isEmpty())
+        .map(Head::entry);
+  }
+
+  /**
+   * Returns the two heads that the interlink connects, or the single head that is waiting for a
+   * peer. The heads that have been in the cluster longest are chosen, so that a new head does not
+   * break an existing connection. All heads compute the same result.
+   */
+  List<Head> linked() {
+    return all.values().stream()
+        .filter(head -> head.isUp() && head.entry().interlink().isPresent())
+        .sorted(Comparator.comparingLong(head -> head.entry().incarnation()))
+        .limit(2)
+        .toList();
+  }
+
+  boolean isLinked(int group) {
+    return linked().stream().anyMatch(head -> head.entry().group() == group);
+  }
+
+  /**
+   * Returns whether the interlink connects two other heads, so that the given head cannot be
+   * reached through the interlink.
+   */
+  boolean isInReserve(int group) {
+    return linked().size() == 2 && !isLinked(group);
+  }
+
+  /** Returns the sessions with a target across all heads. */
+  List<TargetStatus.Session> sessions(String target) {
+    return all.values().stream()
+        .filter(Head::isUp)
+        .flatMap(head -> head.entry().sessions().getOrDefault(target, List.of()).stream())
+        .toList();
+  }
+
+  /** Returns this snapshot, updated to reflect which heads are now offline. */
+  IscsiHeadsSnapshot without(LongPredicate gone) {
+    boolean isSame =
+        all.values().stream()
+            .allMatch(head -> head.isUp() != gone.test(head.entry().incarnation()));
+    return isSame
+        ? this
+        : of(
+            all.values().stream()
+                .map(head -> new Head(head.entry(), !gone.test(head.entry().incarnation())))
+                .toList());
+  }
+
+  /**
+   * Returns a copy of this snapshot in which the given entry replaces the previous entry of the
+   * same head.
+   */
+  IscsiHeadsSnapshot with(IscsiHeadRegistration entry) {
+    var next = new TreeMap<>(all);
+    next.put(entry.group(), new Head(entry, true));
+    return next.equals(all) ? this : new IscsiHeadsSnapshot(next);
+  }
+
+  /** Returns whether any head has the array of a LUN in use. */
+  boolean haveAny(UUID array) {
+    return all.values().stream().anyMatch(head -> head.has(array));
+  }
+
+  /** Returns whether all heads that are up have the array of a LUN in use. */
+  boolean haveAll(UUID array) {
+    return all.values().stream().allMatch(head -> !head.isUp() || head.has(array));
+  }
+
+  boolean isUp(int group) {
+    return Optional.ofNullable(all.get(group)).filter(Head::isUp).isPresent();
+  }
+
+  /** Returns the given head if it can currently be the master of a LUN. */
+  Optional<Head> eligible(int group, UUID array) {
+    return Optional.ofNullable(all.get(group)).filter(head -> head.has(array));
+  }
+
+  /**
+   * Returns the recorded master of a LUN, provided that the same incarnation of that head is still
+   * up and has the array in use.
+   */
+  Optional<Head> master(LunMasterAssignment roles, UUID array) {
+    return roles
+        .master()
+        .flatMap(master ->
+            eligible(master.group(), array).filter(head -> head.asMaster().equals(master)));
+  }
+
+  /** Returns whether the entry of a LUN's master is not yet known on this node. */
+  boolean isMasterNew(LunMasterAssignment roles) {
+    return roles
+        .master()
+        .filter(master -> {
+          Head known = all.get(master.group());
+          return known == null || known.entry().incarnation() < master.head();
+        })
+        .isPresent();
+  }
+
+  /**
+   * Returns the next master of a LUN that has no master. The preferred head is chosen if it is
+   * eligible, and otherwise the first candidate.
+   *
+   * @param byLink whether the other heads can reach the master only through an interlink
+   */
+  Optional<Head> successor(LunMasterAssignment roles, UUID array, boolean byLink) {
+    return roles
+        .preferred()
+        .filter(group -> !byLink || !isInReserve(group))
+        .flatMap(group -> eligible(group, array))
+        .or(() -> candidates(array, byLink).findFirst());
+  }
+
+  /** Returns the heads that can be the master of a LUN, best first. */
+  Stream<Head> candidates(UUID array, boolean byLink) {
+    return all.values().stream()
+        .filter(head -> head.has(array))
+        .sorted(Comparator.comparing(head -> byLink && isInReserve(head.entry().group())));
+  }
+}

@@ -1,0 +1,176 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.ha.link.InterlinkConnectionManager.InterlinkStatus;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.state.LunMasterAssignment;
+import io.mirrorctl.scsi.state.LunRecord;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/** A builder for one head's status report on all heads and on the LUNs that they serve jointly. */
+final class IscsiHeadsStatusBuilder {
+  private final String self;
+  private final IscsiHeadsSnapshot heads;
+  private final Map<Long, String> dying;
+  private final List<IscsiHeadsStatus.Lun> luns = new ArrayList<>();
+  private final Set<String> modes = new HashSet<>();
+  private final Set<Integer> masters = new HashSet<>();
+  private final Set<Integer> preferred = new HashSet<>();
+
+  /** The access states in which initiators see the LUNs, by the group of the head. */
+  private final TreeMap<Integer, Set<AccessState>> states = new TreeMap<>();
+
+  /** Descriptions of the LUNs that fewer than two heads can serve. */
+  private final List<String> redundancyProblems = new ArrayList<>();
+
+  /**
+   * Collects the status of all LUNs.
+   *
+   * @param dying the incarnations whose death is not yet confirmed, with the reasons
+   */
+  IscsiHeadsStatusBuilder(
+      String self, IscsiHeadsSnapshot heads, ServedTargets served, Map<Long, String> dying) {
+    this.self = self;
+    this.heads = heads;
+    this.dying = dying;
+    for (ServedTarget target : served.all()) {
+      target.record().mode().ifPresent(mode -> modes.add(mode.word()));
+      for (TargetRecord.Lun lun : target.record().luns()) {
+        LogicalUnitFactory.Unit unit = served.units().get(lun.arrayUuid());
+        if (unit != null) {
+          add(target.record().name(), lun, unit);
+        }
+      }
+    }
+  }
+
+  private void add(String target, TargetRecord.Lun lun, LogicalUnitFactory.Unit unit) {
+    UUID array = lun.arrayUuid();
+    LunRecord record = unit.state().record();
+    LunMasterAssignment roles = record.roles();
+    for (PortGroup group : unit.groups().by(record)) {
+      states.computeIfAbsent(group.tag(), _ -> new HashSet<>()).add(group.state());
+    }
+    Optional<Integer> master = heads.master(roles, array).map(head -> head.entry().group());
+    master.ifPresent(masters::add);
+    roles.preferred().ifPresent(preferred::add);
+    String name = unit.medium().name();
+    boolean isLost = unit.state().isLost();
+    List<IscsiHeadsSnapshot.Head> able = living().filter(head -> head.has(array)).toList();
+    if (isLost) {
+      redundancyProblems.add(name + " is not served");
+    } else if (able.size() < 2) {
+      String who =
+          able.isEmpty() ? "no node has" : "only " + able.getFirst().entry().node() + " has";
+      redundancyProblems.add("%s %s in use".formatted(who, name));
+    }
+    luns.add(
+        new IscsiHeadsStatus.Lun(
+            target,
+            lun.number(),
+            name,
+            master.flatMap(this::name),
+            roles.preferred().flatMap(this::name),
+            isLost ? Optional.of(TargetStatus.lost(name)) : Optional.empty()));
+  }
+
+  List<IscsiHeadsStatus.Lun> luns() {
+    return luns;
+  }
+
+  private Stream<IscsiHeadsSnapshot.Head> living() {
+    return heads.all().values().stream()
+        .filter(head -> head.isUp() && !dying.containsKey(head.entry().incarnation()));
+  }
+
+  private Optional<String> reason() {
+    return redundancyProblems.isEmpty()
+        ? unadvertisedHeads()
+        : Optional.of(String.join("; ", redundancyProblems));
+  }
+
+  /**
+   * Returns a warning that names the heads without an address of their own, which no other head can
+   * advertise to hosts.
+   */
+  private Optional<String> unadvertisedHeads() {
+    List<String> nodes = IscsiHeadsSnapshot.of(living().toList()).withoutAddress();
+    return nodes.isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            "a host that discovers targets through one node finds one path only; start %s with an address of its own in --iscsi"
+                .formatted(String.join(" and ", nodes)));
+  }
+
+  private Optional<String> name(int group) {
+    return Optional.ofNullable(heads.all().get(group)).map(head -> head.entry().node());
+  }
+
+  /**
+   * Returns the status.
+   *
+   * @param link the status of this head's interlink, if it has one
+   * @param other the head at the other end of that link
+   */
+  IscsiHeadsStatus status(
+      List<IscsiHeadsStatus.Component> components,
+      Optional<InterlinkStatus> link,
+      Optional<String> other) {
+    boolean isAlone = living().count() < 2;
+    return new IscsiHeadsStatus(
+        modes.size() > 1 ? Optional.of("mixed") : modes.stream().findFirst(),
+        isAlone || !redundancyProblems.isEmpty() ? "single" : "ha",
+        isAlone ? Optional.empty() : reason(),
+        self,
+        components,
+        heads.all().values().stream().map(this::status).toList(),
+        luns,
+        link.map(now -> status(now, other)));
+  }
+
+  private IscsiHeadsStatus.Head status(IscsiHeadsSnapshot.Head head) {
+    int group = head.entry().group();
+    Optional<String> waiting =
+        Optional.ofNullable(dying.get(head.entry().incarnation())).filter(_ -> head.isUp());
+    Set<AccessState> seen =
+        waiting.isPresent() && !states.isEmpty()
+            ? Set.of(
+                AccessState
+                    // Show a dying head as unavailable, although the other heads must report its
+                    // previous state to initiators until the death is confirmed.
+                    .UNAVAILABLE)
+            : states.getOrDefault(group, Set.of());
+    return new IscsiHeadsStatus.Head(
+        head.entry().node(),
+        waiting.isPresent() ? "dying" : head.isUp() ? "up" : "away",
+        masters.contains(group) ? "master" : "slave",
+        preferred.contains(group),
+        seen.size() > 1
+            ? Optional.of("mixed")
+            : seen.stream().map(IscsiHeadsStatusBuilder::word).findFirst(),
+        waiting);
+  }
+
+  private static IscsiHeadsStatus.Link status(InterlinkStatus link, Optional<String> other) {
+    return new IscsiHeadsStatus.Link(
+        link.up() ? "up" : "down", link.since(), link.trouble(), other);
+  }
+
+  private static String word(AccessState state) {
+    return switch (state) {
+      case OPTIMIZED -> "active/optimized";
+      case NON_OPTIMIZED -> "active/non-optimized";
+      case STANDBY -> "standby";
+      case UNAVAILABLE -> "unavailable";
+      case TRANSITIONING -> "transitioning";
+    };
+  }
+}

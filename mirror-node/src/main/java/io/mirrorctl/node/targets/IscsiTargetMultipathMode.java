@@ -1,0 +1,75 @@
+package io.mirrorctl.node.targets;
+
+import com.fasterxml.jackson.annotation.JsonProperty;
+import io.mirrorctl.scsi.protocol.AccessState;
+import java.util.stream.Stream;
+
+/**
+ * The mode in which all heads of a cluster serve a target concurrently. Each LUN has one master
+ * head, which initiators prefer. The mode determines what the other heads do.
+ */
+public enum IscsiTargetMultipathMode {
+  /**
+   * The heads other than the master also serve the LUN, and initiators use them when the master is
+   * unreachable.
+   */
+  @JsonProperty("active-active")
+  ACTIVE_ACTIVE("active-active", AccessState.NON_OPTIMIZED),
+  /** All heads are advertised as equal to the master. */
+  @JsonProperty("active-active-balanced")
+  BALANCED("active-active", AccessState.OPTIMIZED),
+  /**
+   * The heads other than the master report information about the LUN and allow initiators to
+   * reserve it.
+   */
+  @JsonProperty("active-standby")
+  ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
+  /** The heads other than the master report only that the LUN exists. */
+  @JsonProperty("active-unavailable")
+  ACTIVE_UNAVAILABLE("active-unavailable", AccessState.UNAVAILABLE),
+  /** The heads other than the master forward the commands that they receive to the master. */
+  @JsonProperty("proxy")
+  PROXY("proxy", AccessState.NON_OPTIMIZED);
+
+  private final String word;
+  private final AccessState others;
+
+  IscsiTargetMultipathMode(String word, AccessState others) {
+    this.word = word;
+    this.others = others;
+  }
+
+  /**
+   * Returns the mode with the given name.
+   *
+   * @param balanced whether all heads should be equal to the master, if the mode supports that
+   * @throws IllegalArgumentException if there is no such mode
+   */
+  public static IscsiTargetMultipathMode of(String word, boolean balanced) {
+    return Stream.of(values())
+        .filter(mode -> mode.word.equals(word) && (mode == BALANCED) == balanced)
+        .findFirst()
+        .orElseThrow(() ->
+            new IllegalArgumentException(
+                "unknown mode %s: use active-active, active-standby, active-unavailable or proxy"
+                    .formatted(word)));
+  }
+
+  /** Returns the name of the mode as used by {@code target create --mode}. */
+  public String word() {
+    return word;
+  }
+
+  /** Returns the access state that heads other than the master report for a LUN. */
+  AccessState others() {
+    return others;
+  }
+
+  /**
+   * Returns whether several heads write concurrently, which requires an array that serializes their
+   * overlapping writes.
+   */
+  boolean needsWriteOrdering() {
+    return others.isActive() && this != PROXY;
+  }
+}

@@ -1,0 +1,155 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class ClusterWideAttachmentLockTest {
+  private static final ExclusiveClientAttachLock.Client H1 =
+      new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
+  private static final ExclusiveClientAttachLock.Client H2 =
+      new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
+  private static final Duration SHORT = Duration.ofMillis(50);
+
+  @TempDir Path directory;
+  private EmbeddedZooKeeper server;
+  private Node a;
+  private Node b;
+
+  private static final class Node implements AutoCloseable {
+    final ArrayUser user;
+    final ClusterWideAttachmentLock lock;
+
+    Node(EmbeddedZooKeeper server, int number) throws IOException {
+      user = new ArrayUser(server, number);
+      lock = new ClusterWideAttachmentLock(user.lockspace(), Env.system());
+    }
+
+    @Override
+    public void close() {
+      user.close();
+    }
+  }
+
+  @BeforeEach
+  void start() throws Exception {
+    server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+    a = new Node(server, 1);
+    b = new Node(server, 2);
+  }
+
+  @AfterEach
+  void stop() throws Exception {
+    a.close();
+    b.close();
+    server.close();
+  }
+
+  /** Acquires the lock, ignoring its previous holder. */
+  private static Optional<String> take(
+      Node node,
+      ExclusiveClientAttachLock.Client client,
+      boolean returns,
+      Duration patience,
+      Runnable wanted)
+      throws InterruptedException {
+    return node.lock.acquire(client, returns, patience, _ -> Optional.empty(), wanted);
+  }
+
+  /**
+   * Otherwise, no node would check whether the first host is still alive when the second host
+   * retries.
+   */
+  @Test
+  void theNodeThatServesAHostIsNotifiedOfEachWaitingHost() throws Exception {
+    var heard = new AtomicInteger();
+    assertThat(take(a, H1, false, TestTimeout.AFTER, heard::incrementAndGet)).isEmpty();
+
+    for (int i = 0; i < 3; i++) {
+      int before = heard.get();
+      await()
+          .atMost(TestTimeout.AFTER)
+          .untilAsserted(() -> {
+            assertThat(take(b, H2, false, SHORT, () -> {}))
+                .hasValueSatisfying(why -> assertThat(why).contains("h1 has it attached"));
+            assertThat(heard.get()).isGreaterThan(before);
+          });
+    }
+    a.lock.release(false);
+    assertThat(take(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void anInterruptedWaiterDoesNotBlockOthers() throws Exception {
+    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    Thread waiting =
+        Thread.ofPlatform()
+            .start(() -> {
+              try {
+                take(b, H2, false, TestTimeout.AFTER, () -> {});
+              } catch (InterruptedException e) {
+                // This is expected.
+              }
+            });
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    waiting.interrupt();
+    waiting.join();
+    a.lock.release(false);
+
+    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void aHostThatReturnsToAnArrayWithoutARecordedHostIsRefused() throws Exception {
+    assertThat(take(a, H1, true, TestTimeout.AFTER, () -> {}))
+        .hasValueSatisfying(why -> assertThat(why).contains("was recreated", "will be lost"));
+
+    assertThat(take(b, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void aClaimIsReportedToNewHostsUntilItsHostHasDetachedTheArray() throws Exception {
+    List<ExclusiveClientAttachLock.Claim> claims = new ArrayList<>();
+    Function<ExclusiveClientAttachLock.Claim, Optional<String>> standing =
+        claim -> {
+          claims.add(claim);
+          return Optional.of("not yet");
+        };
+    assertThat(take(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    a.lock.release(false);
+    for (int i = 0; i < 2; i++) {
+      assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+          .hasValue("not yet");
+    }
+    assertThat(a.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    a.lock.release(false);
+    assertThat(b.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {}))
+        .hasValue("not yet");
+
+    assertThat(claims).hasSize(3).allMatch(claim -> claim.holder().equals(H1));
+    assertThat(claims.get(1)).isEqualTo(claims.getFirst());
+    assertThat(claims.getLast()).isNotEqualTo(claims.getFirst());
+
+    assertThat(b.lock.acquire(H1, true, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    b.lock.release(true);
+    assertThat(a.lock.acquire(H2, false, TestTimeout.AFTER, standing, () -> {})).isEmpty();
+    assertThat(claims).hasSize(3);
+  }
+}

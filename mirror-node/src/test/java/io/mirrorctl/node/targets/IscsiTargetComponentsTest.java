@@ -1,0 +1,62 @@
+package io.mirrorctl.node.targets;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.node.targets.IscsiTargetComponents.Component;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+
+class IscsiTargetComponentsTest {
+  private final List<String> done = new ArrayList<>();
+
+  /** The step that fails, such as "begin b". */
+  private String bad = "";
+
+  private final IscsiTargetComponents components =
+      new IscsiTargetComponents(component("a"), component("b"), component("c"));
+
+  private Component component(String name) {
+    return new Component(name, () -> note("begin " + name), () -> note("end " + name), () -> "ok");
+  }
+
+  private void note(String what) throws IOException {
+    done.add(what);
+    if (what.equals(bad)) {
+      throw new IOException(what);
+    }
+  }
+
+  private List<String> states() {
+    return components.status().stream().map(IscsiHeadsStatus.Component::state).toList();
+  }
+
+  @Test
+  void eachComponentStartsAfterItsDependenciesAndStopsBeforeThem() throws IOException {
+    components.startThrough("b");
+    assertThat(states()).containsExactly("ok", "ok", "waiting");
+    components.startThrough("c");
+    components.stopThrough("c");
+    components.stopThrough("a");
+    assertThat(done).containsExactly("begin a", "begin b", "begin c", "end c", "end b", "end a");
+    assertThat(states()).containsOnly("waiting");
+  }
+
+  @Test
+  void aComponentThatFailsToStartBlocksItsDependentsAndIsStillStopped() throws IOException {
+    bad = "begin b";
+    assertThatThrownBy(() -> components.startThrough("c")).hasMessage("begin b");
+    components.stopThrough("a");
+    assertThat(done).containsExactly("begin a", "begin b", "end b", "end a");
+  }
+
+  @Test
+  void aComponentThatFailsToStopDoesNotKeepOthersFromStopping() throws IOException {
+    components.startThrough("c");
+    bad = "end b";
+    assertThatThrownBy(() -> components.stopThrough("a")).hasMessage("end b");
+    assertThat(done).endsWith("end c", "end b", "end a");
+  }
+}

@@ -1,0 +1,143 @@
+package io.mirrorctl.node.targets;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LogicalUnitProperties;
+import io.mirrorctl.scsi.LunMasterCommandForwarder;
+import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.ScsiCommand;
+import io.mirrorctl.scsi.ScsiTarget;
+import io.mirrorctl.scsi.TwoHeads;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.NoOpLunStore;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+import org.junit.jupiter.api.Test;
+
+class LeaseGuardedScsiCommandTest {
+  private static final long LEFT = 7;
+  private static final long WAIT = 9;
+
+  /**
+   * A fake master that records how long initiators rely on each command that it receives, and how
+   * long the command may wait.
+   */
+  private static final class Master implements LunMasterCommandForwarder {
+    private final List<Long> counts = new ArrayList<>();
+
+    private final List<ForwardedCommand> commands = new ArrayList<>();
+
+    private boolean note(ForwardedCommand forwarded) {
+      commands.add(forwarded);
+      return counts.add(forwarded.countsFor()) && counts.add(forwarded.mayWaitFor());
+    }
+
+    @Override
+    public boolean start(Batch batch, ForwardedCommand forwarded) {
+      return note(forwarded);
+    }
+
+    @Override
+    public ScsiResult execute(ForwardedCommand forwarded) {
+      assertThat(note(forwarded)).isTrue();
+      return ScsiResult.GOOD;
+    }
+
+    @Override
+    public void ended(NexusSession session) {}
+  }
+
+  private static final class Initiator implements ScsiCommand.Caller {
+    private final List<@Nullable ScsiResult> results = new ArrayList<>();
+
+    @Override
+    public boolean mayBegin() {
+      return true;
+    }
+
+    @Override
+    public long countsFor() {
+      return LEFT;
+    }
+
+    @Override
+    public long mayWaitFor() {
+      return WAIT;
+    }
+
+    @Override
+    public void ended(@Nullable ScsiResult result) {
+      results.add(result);
+    }
+  }
+
+  private static Nexus connectBehind(Master master) throws IOException {
+    var heads =
+        new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
+          @Override
+          public LunMasterCommandForwarder proxy() {
+            return master;
+          }
+        };
+    var shape = new LogicalUnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    LunRecordAccessor state = LunRecordAccessor.open(new NoOpLunStore(), 1, Env.system());
+    var target = new ScsiTarget("iqn.2026-01.test:disks", 2);
+    var disk = new SimDisk("data", 1 << 20);
+    target.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));
+    return target.connect(new InitiatorPort("iqn.2026-01.test:host", 1), 2);
+  }
+
+  private static ScsiCommand take(Nexus session, String cdb) {
+    byte[] bytes = HexFormat.of().parseHex(cdb);
+    return new LeaseGuardedScsiCommand(session.take(0, bytes), () -> true, () -> {});
+  }
+
+  @Test
+  void theMasterLearnsHowLongTheInitiatorReliesOnAWrite() throws IOException {
+    var master = new Master();
+    Nexus session = connectBehind(master);
+    // The first command of a new session
+    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
+    ByteBuffer data = ByteBuffer.allocate(512);
+    String write = "2a000000000500000100";
+
+    assertThat(take(session, write).start(Batch.withoutFiles(), data, new Initiator())).isTrue();
+    ScsiResult _ = take(session, write).execute(data, new Initiator());
+
+    assertThat(master.counts).containsExactly(LEFT, WAIT, LEFT, WAIT);
+  }
+
+  @Test
+  void anAnswerOfTheMasterNeedsTheLeaseOfThisHead() throws IOException {
+    var master = new Master();
+    Nexus session = connectBehind(master);
+    // The first command of a new session
+    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
+    var hasLease = new AtomicBoolean(true);
+    var isOver = new AtomicBoolean();
+    var initiator = new Initiator();
+    ScsiCommand write = session.take(0, HexFormat.of().parseHex("2a000000000500000100"));
+    var command = new LeaseGuardedScsiCommand(write, hasLease::get, () -> isOver.set(true));
+    assertThat(command.start(Batch.withoutFiles(), ByteBuffer.allocate(512), initiator)).isTrue();
+
+    hasLease.set(false);
+    master.commands.getLast().ended(ScsiResult.GOOD);
+
+    assertThat(initiator.results).as("the answer").containsExactly(ScsiResult.UNANSWERED);
+    assertThat(isOver).isTrue();
+  }
+}

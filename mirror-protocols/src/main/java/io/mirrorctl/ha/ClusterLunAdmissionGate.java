@@ -1,0 +1,439 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.FairTimedMutex;
+import io.mirrorctl.scsi.state.LunAdmissionGate;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordAccessor;
+import io.mirrorctl.scsi.state.LunRecordReplica;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+
+/**
+ * The gate (cluster lock) of a logical unit that several heads serve concurrently. The gate ensures
+ * that this head's copy of the LUN record is current whenever commands are admitted; see
+ * docs/protocols/heads.md.
+ *
+ * <p>If a head disappears, a change to the record waits until that head's death is confirmed and
+ * its slot in the array has been taken over. This wait ensures that a write started by the dead
+ * head cannot take effect after the change. Commands continue during the wait. Afterwards,
+ * everything that the dead head's sessions held is released.
+ *
+ * <p>No command is admitted without the node's lease. However, a command may complete after the
+ * lease has expired, so code that responds to an initiator checks {@link
+ * ClusterLunAdmissionManager#hasLease} last.
+ */
+public final class ClusterLunAdmissionGate implements LunAdmissionGate {
+  private static final System.Logger LOG =
+      System.getLogger(ClusterLunAdmissionGate.class.getName());
+
+  /**
+   * How often a thread that is waiting for the gate at startup checks whether the gate is still
+   * needed.
+   */
+  private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
+
+  private static final Duration RETRY_DELAY = Duration.ofMillis(100);
+
+  private final ClusterLunAdmissionManager gates;
+  private final UUID array;
+  private final Env env;
+  private final ClusterLunStore kept;
+  private final LunRecordReplica copy;
+  private final LunAdmissionLock lock;
+
+  /**
+   * Serializes the use of the cluster lock, and the blocking and resuming of commands on this head.
+   */
+  private final FairTimedMutex use;
+
+  /**
+   * Whether another head is waiting for the gate and no local thread has handled that request yet.
+   */
+  private final AtomicBoolean wanted = new AtomicBoolean();
+
+  private final Runnable viewChanged = this::viewChanged;
+  private final ClusterLunAdmissionManager.Restorer restorer;
+  private volatile Consumer<LongPredicate> onDeaths = _ -> {};
+
+  private ClusterLunAdmissionGate(ClusterLunAdmissionManager gates, UUID array, long identity) {
+    this.gates = gates;
+    this.array = array;
+    this.env = gates.env();
+    this.kept = new ClusterLunStore(gates, array);
+    this.copy = new LunRecordReplica(kept, identity, env);
+    this.lock = new LunAdmissionLock(gates, array, this::scheduleYield);
+    this.use = new FairTimedMutex(env);
+    this.restorer = copy::restore;
+  }
+
+  /**
+   * Joins the heads that serve an array as a LUN.
+   *
+   * <p>Another head may hold the gate for a long time. For example, a head that died while changing
+   * the LUN record holds the gate until its death is confirmed. If the gate is unavailable or the
+   * LUN record {@linkplain LunRecordAccessor#isLost is lost}, this method still returns, and the
+   * unit admits commands as soon as it can.
+   *
+   * @param identity the identity of the unit, which is used until its record is known
+   * @throws IOException if the record cannot be used, or this node is out of the cluster
+   */
+  public static LunRecordAccessor open(ClusterLunAdmissionManager gates, UUID array, long identity)
+      throws IOException {
+    var gate = new ClusterLunAdmissionGate(gates, array, identity);
+    return LunRecordAccessor.open(gate.copy, gate);
+  }
+
+  // Obtaining the record
+
+  @Override
+  public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
+    this.onDeaths = onDeaths;
+    gates.onLoss(array, restorer);
+    use.take();
+    try {
+      copy.drain(); // Admit no commands until the record is known.
+      lock.downgradeAll();
+      long deadline = env.ticker().read() + gates.gateTimeoutNanos();
+      while (!copy.isKnown() && !copy.isLost()) {
+        if (env.ticker().read() - deadline >= 0) {
+          gates.recordTimeout();
+          break;
+        }
+        attempt();
+      }
+    } finally {
+      use.end();
+    }
+    if (copy.isKnown()) {
+      watchNodes();
+    } else {
+      String why =
+          copy.isLost()
+              ? LunRecordAccessor.LOST + "; see mirrorctl ha status"
+              : "another node holds the lock of the LUN";
+      LOG.log(
+          Level.WARNING, "array {0} is not available as a LUN on this node yet: {1}", array, why);
+      env.ioWhenPossible(this::beginLate);
+    }
+  }
+
+  private void beginLate() {
+    try {
+      while (!copy.isKnown() && !copy.isStopped()) {
+        if (!tryToBegin()) {
+          env.sleep(RETRY_DELAY);
+        } else if (copy.isLost()) {
+          env.sleep(Duration.ofSeconds(1)); // Wait for an operator to intervene.
+        }
+      }
+    } catch (InterruptedException e) {
+      return; // The process is exiting.
+    }
+    watchNodes();
+  }
+
+  /**
+   * Makes one attempt to start serving, and returns false on failure. This method holds {@link
+   * #use} only briefly, because a thread that closes the gate also needs {@link #use}.
+   */
+  private boolean tryToBegin() {
+    // Wait for any change to the LUN record that began before the record was lost.
+    copy.changes().take();
+    use.take();
+    try {
+      if (!copy.isKnown() && !copy.isStopped()) {
+        attempt();
+      }
+      return true;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "array {0} will be retried: {1}", array, e.getMessage());
+      downgradeLocks();
+      return false;
+    } finally {
+      use.end();
+      copy.changes().end();
+    }
+  }
+
+  private void downgradeLocks() {
+    try {
+      // Without the downgrade, each head that finds no record would assume that the other head has
+      // a copy.
+      lock.downgradeAll();
+    } catch (IOException e) {
+      // This node is out of the cluster.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
+    }
+  }
+
+  /**
+   * Tries once to acquire the gate in PR mode and to load the record, and then serves with that
+   * record.
+   */
+  private void attempt() throws IOException {
+    if (kept.load().isEmpty()) {
+      // If another head shares the gate, the record is not lost, because that head rewrites it from
+      // its copy.
+      if (!copy.isLost() && !lock.isShared()) {
+        copy.markLost();
+      }
+      kept.pause();
+      return;
+    }
+    if (copy.isLost()) {
+      copy.drain();
+      copy.forget();
+    }
+    long soon = env.ticker().read() + ATTEMPT;
+    try {
+      if (!lock.isShared()) {
+        start(soon).ifPresent(copy::serve);
+      } else if (lock.enter(soon)) {
+        copy.serve(kept.known());
+      }
+    } catch (ClusterLunStore.LostException e) { // The record was lost in the meantime.
+      lock.downgradeAll();
+    }
+  }
+
+  /**
+   * Writes the first version of the LUN record after a period in which no head served the LUN.
+   * Returns an empty result if another head uses the LUN.
+   */
+  private Optional<LunRecord> start(long deadline) throws IOException {
+    if (!lock.takeTurn(deadline)) {
+      return Optional.empty();
+    }
+    if (lock.isShared() || !lock.takeExclusive(deadline)) {
+      lock.endTurn();
+      return Optional.empty();
+    }
+    LunRecord last = kept.known();
+    LunRecord first = last.started();
+    kept.replace(last, first);
+    lock.endExclusive(first.version());
+    return Optional.of(first);
+  }
+
+  @Override
+  public void renew() throws IOException {
+    use.take();
+    try {
+      if (copy.isLost()) {
+        if (lock.isShared()) {
+          throw new IOException(
+              "another node may have a copy of the LUN record and restore it soon");
+        }
+        kept.restore(copy.record());
+      }
+    } finally {
+      use.end();
+    }
+    tryToBegin();
+  }
+
+  // Changes made by this head
+
+  @Override
+  public boolean isAlone() {
+    return false;
+  }
+
+  @Override
+  public boolean hasLease() {
+    return gates.hasLease();
+  }
+
+  @Override
+  public boolean takeTurn(long deadline) throws IOException, InterruptedException {
+    if (!lock.takeTurn(deadline)) {
+      return false;
+    }
+    boolean mine = false;
+    try {
+      // If a local thread is yielding the gate, that thread soon regains PR mode, because no other
+      // head can request the gate now.
+      mine = use.take(deadline);
+      return mine;
+    } finally {
+      if (!mine) {
+        lock.endTurn();
+      }
+    }
+  }
+
+  @Override
+  public boolean takeExclusive(long deadline) throws IOException {
+    return lock.takeExclusive(deadline);
+  }
+
+  @Override
+  public boolean isSettled() throws IOException {
+    return gates.isSettled(array);
+  }
+
+  @Override
+  public void releaseExclusive() throws IOException {
+    lock.downgradeToShared(copy.record().version());
+  }
+
+  @Override
+  public void endTurn(boolean exclusive) throws IOException {
+    try {
+      if (exclusive) {
+        lock.endExclusive(copy.record().version());
+      } else {
+        lock.endTurn();
+      }
+    } finally { // This node may be out of the cluster.
+      use.end();
+    }
+  }
+
+  @Override
+  public ScsiStatusException failed(IOException why) {
+    end(why);
+    // This head does not know whether the record has changed.
+    return new ScsiStatusException(ScsiStatus.UNANSWERED);
+  }
+
+  // Changes made by other heads
+
+  /** Handles another head's request to change the record. Called on the event loop. */
+  private void scheduleYield() {
+    if (!wanted.getAndSet(true)) {
+      env.ioWhenPossible(this::yieldGate);
+    }
+  }
+
+  private void yieldGate() {
+    use.take();
+    try {
+      wanted.set(false);
+      // A head that has no record or has stopped does not participate in the gate.
+      if (copy.isKnown() && !copy.isStopped()) {
+        copy.drain();
+        // Restore the LUN record if necessary, because a head that has not read it yet may need it.
+        gates.restore(array, restorer);
+        copy.markPossiblyStale();
+        refreshRecord(lock.yieldToExclusive(copy::isStopped));
+        reportDeaths(); // The head that made the last change may have died during it.
+      }
+    } catch (
+        ClusterLunStore.LostException
+            e) { // The record is lost, and the head that made the last change has died.
+      restart();
+    } catch (IOException e) {
+      end(e);
+    } finally {
+      use.end();
+    }
+  }
+
+  /**
+   * Adopts the changes that other heads have made to the LUN record, and resumes serving. Called
+   * when the gate has been granted in PR mode and no command is in progress.
+   */
+  private void refreshRecord(ValueBlock value) throws IOException {
+    long version = copy.record().version();
+    if (!LunAdmissionLock.hasVersion(value, version)) {
+      LunRecord now = kept.known();
+      if (now.version() != version) {
+        copy.publish(now);
+      }
+    }
+    copy.serve(copy.record());
+  }
+
+  /**
+   * Repeats the startup procedure, because this head does not know the latest LUN record. No
+   * command may be in progress.
+   */
+  private void restart() {
+    copy.forget();
+    LOG.log(
+        Level.WARNING,
+        "array {0} is currently unavailable as a LUN on this node: {1}; see mirrorctl ha status",
+        array,
+        LunRecordAccessor.LOST);
+    try {
+      lock.downgradeGate();
+      env.ioWhenPossible(this::beginLate);
+    } catch (IOException e) {
+      end(e);
+    }
+  }
+
+  // Node deaths
+
+  private void watchNodes() {
+    gates.onViewChange(viewChanged);
+    if (copy.isStopped()) { // The gate may have been closed just before.
+      unwatch();
+    }
+    viewChanged();
+  }
+
+  private void unwatch() {
+    gates.forget(viewChanged);
+    gates.forget(array, restorer);
+  }
+
+  /** Handles a view change. Called on the event loop. */
+  private void viewChanged() {
+    lock.viewChanged();
+    reportDeaths();
+  }
+
+  private void reportDeaths() {
+    onDeaths.accept(gates.standing()::isGone);
+  }
+
+  // Shutdown
+
+  /** Stops serving the unit on this head. Other heads may continue to serve it. */
+  private void end(IOException why) {
+    if (!copy.isStopped()) {
+      copy.end();
+      LOG.log(
+          Level.WARNING,
+          "array {0} is no longer available as a LUN on this node: {1}",
+          array,
+          why.getMessage());
+      env.ioWhenPossible(this::leave);
+    }
+  }
+
+  @Override
+  public void close() {
+    unwatch();
+    copy.end();
+    leave();
+  }
+
+  private void leave() {
+    use.take();
+    try {
+      copy.drain();
+      copy.markPossiblyStale();
+      lock.close();
+    } catch (IOException e) {
+      // The lock is released when the node's membership ends.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
+    } finally {
+      copy.open();
+      use.end();
+    }
+  }
+}

@@ -1,0 +1,113 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOwner;
+import io.mirrorctl.dlm.lock.LockTable;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.member.Diagnostics;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Membership;
+import io.mirrorctl.dlm.member.ServiceResult;
+import io.mirrorctl.dlm.member.Stage;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A watchdog that ejects heads from the cluster if they block this head's request for a LUN's gate
+ * lock for too long. The waiting time accumulates across attempts to change the LUN record, because
+ * initiators retry. The waiting time is reset when a node joins or leaves, because I/O is then
+ * suspended and may be waiting for resources of a dead node.
+ *
+ * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
+ * thread.
+ */
+final class LunAdmissionWatchdog {
+  private static final System.Logger LOG = System.getLogger(LunAdmissionWatchdog.class.getName());
+
+  private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
+
+  /** The idle time after which this head no longer counts as waiting for the gate. */
+  private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
+
+  private final ClusterLunAdmissionManager gates;
+  private final Env env;
+  private long begun;
+  private long ended;
+  private long waited;
+  private volatile boolean changed;
+
+  LunAdmissionWatchdog(ClusterLunAdmissionManager gates) {
+    this.gates = gates;
+    this.env = gates.env();
+    this.ended = env.ticker().read();
+  }
+
+  void viewChanged() {
+    changed = true;
+  }
+
+  /** Starts a wait for the gate, and returns the ticker time at which {@link #eject} is due. */
+  long begin() {
+    begun = env.ticker().read();
+    if (changed || begun - ended > IDLE_RESET_NANOS) {
+      waited = 0;
+      changed = false;
+    }
+    return begun + EJECT_TIMEOUT_NANOS - waited;
+  }
+
+  /** Ends the wait for the gate. */
+  void end(boolean granted) {
+    ended = env.ticker().read();
+    waited = granted ? 0 : waited + ended - begun;
+  }
+
+  /**
+   * Ejects the heads that hold the lock in a mode that conflicts with the requested mode, unless
+   * the cluster is not stable.
+   */
+  void eject(String resource, LockMode wanted) throws IOException {
+    if (changed || !isClusterStable()) {
+      changed = true;
+      return;
+    }
+    Lockspace heads = gates.lockspace();
+    LockTable table = Await.done(heads.table(), "reading the holders of " + resource);
+    List<LockOwner> inTheWay =
+        table.resources().stream()
+            .filter(one -> one.name().equals(resource))
+            .flatMap(one -> one.held().stream())
+            .filter(held -> !held.mode().isCompatibleWith(wanted))
+            .map(LockTable.Held::owner)
+            .filter(owner -> owner.slot() != heads.slot())
+            .toList();
+    for (LockOwner owner : inTheWay) {
+      if (table.view().slots().get(owner.slot()) instanceof SlotState.Member(int node, long life)
+          && life == owner.incarnation()) {
+        eject(new Incarnation(node, life), resource);
+      }
+    }
+    changed = true; // The next holder gets the full timeout.
+  }
+
+  private void eject(Incarnation victim, String resource) throws IOException {
+    String reason = "it has blocked other heads from locking %s for too long".formatted(resource);
+    ServiceResult result =
+        Await.done(
+            gates.membership().eject(victim, Membership.Vouch.NO, reason), "ejecting " + victim);
+    LOG.log(Level.WARNING, "ejecting {0} because {1}: {2}", victim, reason, result.text());
+  }
+
+  /** Returns whether no node's death is awaiting confirmation and no I/O is suspended. */
+  private boolean isClusterStable() throws IOException {
+    Diagnostics now =
+        Await.done(gates.membership().diagnostics(), "reading the cluster membership");
+    return now.cluster().stage() == Stage.STABLE
+        && now.peers().stream().allMatch(peer -> peer.waiting().isEmpty());
+  }
+}

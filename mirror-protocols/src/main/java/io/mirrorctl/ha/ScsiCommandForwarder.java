@@ -1,0 +1,132 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.link.InterlinkMessageListener;
+import io.mirrorctl.ha.link.InterlinkSession;
+import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.scsi.LunMasterCommandForwarder;
+import io.mirrorctl.scsi.ScsiTarget;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Function;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The SCSI command forwarder for proxy mode. The proxy listens on the interlink, forwards commands
+ * that arrive at this head to the other head, and executes the commands that the other head
+ * forwards.
+ *
+ * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
+ * of {@link Env#io}.
+ */
+public final class ScsiCommandForwarder
+    implements InterlinkMessageListener, LunMasterCommandForwarder {
+  private static final long GRACE_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  private final Function<String, Optional<ScsiTarget>> targets;
+  private final Env env;
+
+  /** The sessions of this head that have forwarded commands to the other head. */
+  private final Set<NexusSession> known = ConcurrentHashMap.newKeySet();
+
+  private volatile @Nullable Connection connection;
+  private volatile long downSince;
+
+  /** One interlink connection, with the commands that are forwarded over it in both directions. */
+  private record Connection(
+      InterlinkSession link, ForwardedCommandSender forwarded, ForwardedCommandExecutor guests) {}
+
+  /**
+   * Creates a proxy that is not connected yet.
+   *
+   * @param targets looks up the targets of this head by name
+   */
+  public ScsiCommandForwarder(Function<String, Optional<ScsiTarget>> targets, Env env) {
+    this.targets = targets;
+    this.env = env;
+    this.downSince = env.ticker().read();
+  }
+
+  /** Returns whether the interlink to the other head is up. */
+  public boolean isUp() {
+    return connection != null;
+  }
+
+  /**
+   * Returns whether initiators should use the path through this head. The result remains true
+   * during a brief outage of the interlink, while initiators receive BUSY and retry.
+   */
+  public boolean isReachable() {
+    return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
+  }
+
+  @Override
+  public @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
+    Connection now = connection;
+    if (now == null) {
+      throw new DeviceException(IoFailure.BUSY, "the interlink to the master is down");
+    }
+    return now.forwarded.execute(forwarded);
+  }
+
+  @Override
+  public boolean start(Batch batch, ForwardedCommand forwarded) {
+    Connection now = connection;
+    return now != null && now.forwarded.start(batch, forwarded);
+  }
+
+  /** Reports that a session of this head has ended and that its commands have completed. */
+  @Override
+  public void ended(NexusSession session) {
+    if (known.remove(session)) {
+      Connection now = connection;
+      if (now != null) {
+        now.forwarded.ended(session);
+      }
+    }
+  }
+
+  @Override
+  public void up(InterlinkSession link) {
+    connection =
+        new Connection(
+            link,
+            new ForwardedCommandSender(link, known, env),
+            new ForwardedCommandExecutor(link, targets, env));
+  }
+
+  @Override
+  public void received(InterlinkSession link, long id, ByteBuffer message)
+      throws ProtocolViolation {
+    Connection now = connection;
+    if (now == null) {
+      return;
+    }
+    ProxyMessageType word = ProxyMessageType.read(message);
+    if (word == ProxyMessageType.RESULT) {
+      now.forwarded.ended(id, message);
+    } else {
+      now.guests.received(word, id, message);
+    }
+  }
+
+  @Override
+  public void down(InterlinkSession link, String why) {
+    Connection was = connection;
+    downSince = env.ticker().read();
+    connection = null;
+    if (was != null) {
+      was.forwarded.lost();
+      was.guests.lost();
+    }
+  }
+}

@@ -1,0 +1,489 @@
+package io.mirrorctl.ha.link;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.DualClockTimestamp;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.link.InterlinkHandshake.Hello;
+import io.mirrorctl.net.ConnectionInputBuffer;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.ListeningSocket;
+import io.mirrorctl.net.PeerSocket;
+import io.mirrorctl.net.ResourceUsageLimiter;
+import io.mirrorctl.net.TlsStream;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.InetSocketAddress;
+import java.net.StandardSocketOptions;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.channels.SocketChannel;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import javax.net.ssl.SSLException;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The connection manager that keeps this head connected to the other head, as long as both have the
+ * same {@link InterlinkCompatibilitySettings}. The head with the lower node number initiates the
+ * connection.
+ *
+ * <p>The state of the link does not determine which head may execute commands.
+ *
+ * <p>Threading: safe to call from any thread. The interlink uses three threads of {@link Env#io},
+ * and one more while the heads are connected.
+ */
+public final class InterlinkConnectionManager implements Closeable {
+  private static final System.Logger LOG =
+      System.getLogger(InterlinkConnectionManager.class.getName());
+
+  private static final Duration HANDSHAKE_TIMEOUT = Duration.ofSeconds(5);
+  private static final int CONNECT_MILLIS = 2_000;
+
+  /**
+   * The maximum number of incoming connections, from peers of any identity. Each peer must complete
+   * the handshake in time.
+   */
+  private static final int MAX_INCOMING_CONNECTIONS = 16;
+
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofSeconds(5));
+
+  private static final Duration GOODBYE_TIMEOUT = Duration.ofSeconds(1);
+  private static final Duration STOP_TIMEOUT = Duration.ofSeconds(4);
+
+  private final Env env;
+  private final LinkTls tls;
+  private final LinkView view;
+  private final InterlinkMessageListener listener;
+  private final ListeningSocket acceptor;
+  private final ConnectionWatchdog watch;
+  private final ResourceUsageLimiter incomingConnections =
+      new ResourceUsageLimiter(MAX_INCOMING_CONNECTIONS);
+
+  /** All open sockets, which are closed on shutdown. */
+  private final Set<Closeable> sockets = ConcurrentHashMap.newKeySet();
+
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition changed = lock.newCondition();
+
+  /** The session whose events the listener currently receives. */
+  @GuardedBy("lock")
+  private @Nullable InterlinkSession current;
+
+  /** The most recent session that has completed its handshake. */
+  @GuardedBy("lock")
+  private @Nullable InterlinkSession newest;
+
+  private final AtomicInteger threads = new AtomicInteger();
+
+  private volatile boolean closed;
+  private volatile InterlinkStatus status;
+
+  private InterlinkConnectionManager(
+      Env env,
+      LinkTls tls,
+      LinkView view,
+      InterlinkMessageListener listener,
+      ListeningSocket door) {
+    this.env = env;
+    this.tls = tls;
+    this.view = view;
+    this.listener = listener;
+    this.acceptor = door;
+    this.watch = new ConnectionWatchdog(env);
+    this.status = new InterlinkStatus(false, env.wallClock().instant(), Optional.empty(), 0);
+  }
+
+  /**
+   * Starts the interlink, which connects and reconnects automatically.
+   *
+   * @throws IOException if the address cannot be listened on or a file cannot be used, in which
+   *     case nothing was started
+   */
+  public static InterlinkConnectionManager start(
+      LinkConfig config, LinkView view, InterlinkMessageListener listener, Env env)
+      throws IOException {
+    var tls = new LinkTls(config);
+    tls.check(view.self().name());
+    ListeningSocket door = ListeningSocket.openAll(List.of(config.address()), List.of()).getFirst();
+    var link = new InterlinkConnectionManager(env, tls, view, listener, door);
+    try {
+      link.startThread(link.watch);
+      link.startThread(() -> door.acceptAll("interlink", env, link::admit));
+      link.startThread(link::connectLoop);
+    } catch (RejectedExecutionException | OutOfMemoryError e) {
+      link.close();
+      throw new IOException("cannot start the threads of the interlink: " + e.getMessage(), e);
+    }
+    return link;
+  }
+
+  /** Returns the listen address, with the port that the system assigned. */
+  public Endpoint.Tcp address() {
+    return (Endpoint.Tcp) acceptor.address();
+  }
+
+  public InterlinkStatus status() {
+    return status;
+  }
+
+  // ---- Threads
+
+  private void startThread(Runnable task) {
+    count(1);
+    boolean begun = false;
+    try {
+      env.io()
+          .execute(() -> {
+            try {
+              task.run();
+            } finally {
+              count(-1);
+            }
+          });
+      begun = true;
+    } finally {
+      if (!begun) {
+        count(-1);
+      }
+    }
+  }
+
+  private void count(int change) {
+    lock.lock();
+    try {
+      threads.addAndGet(change);
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Waits for a condition for which {@link #changed} is signalled, and returns false on timeout.
+   *
+   * @param reached the condition, which is evaluated with the lock held
+   */
+  private boolean await(BooleanSupplier reached, Duration longest) throws InterruptedException {
+    long until = env.ticker().read() + longest.toNanos();
+    lock.lock();
+    try {
+      while (!reached.getAsBoolean()) {
+        long left = until - env.ticker().read();
+        if (left <= 0) {
+          return false;
+        }
+        env.await(lock, changed, left);
+      }
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  // ---- Connecting
+
+  private void connectLoop() {
+    Duration pause = BACKOFF.first();
+    try {
+      while (!closed) {
+        Optional<InterlinkPeer> other = view.other();
+        boolean isOurs = other.isPresent() && view.self().node() < other.get().node();
+        if (!isOurs || connect(other.get())) {
+          pause = BACKOFF.first();
+        }
+        boolean _ = await(() -> closed, pause);
+        pause = BACKOFF.after(pause);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Connects to the other head and runs the connection until it ends. Returns whether the handshake
+   * succeeded.
+   */
+  private boolean connect(InterlinkPeer other) {
+    Endpoint.Tcp to = other.address();
+    try (SocketChannel socket = SocketChannel.open()) {
+      sockets.add(socket);
+      try {
+        if (!closed) {
+          var address = new InetSocketAddress(to.host(), to.port());
+          if (address.isUnresolved()) {
+            throw new IOException("the host " + to.host() + " is not known");
+          }
+          socket.socket().connect(address, CONNECT_MILLIS);
+          socket.setOption(StandardSocketOptions.TCP_NODELAY, true);
+        }
+      } finally {
+        sockets.remove(socket);
+      }
+      return serve(socket, true, other);
+    } catch (IOException e) {
+      recordFailure(other, "cannot connect to %s: %s".formatted(to, e.getMessage()));
+      return false;
+    }
+  }
+
+  private void admit(SocketChannel socket) throws IOException {
+    Optional<InterlinkPeer> other = view.other();
+    if (other.isEmpty()
+        || view.self().node() < other.get().node()
+        || !incomingConnections.tryTake()) {
+      LOG.log(
+          Level.DEBUG,
+          "interlink {0}: connection closed because no connection from another head is"
+              + " expected",
+          acceptor.peer(socket));
+      socket.close();
+      return;
+    }
+    boolean begun = false;
+    try {
+      startThread(() -> serveIncoming(socket, other.get()));
+      begun = true;
+    } finally {
+      if (!begun) {
+        incomingConnections.give();
+        socket.close();
+      }
+    }
+  }
+
+  private void serveIncoming(SocketChannel socket, InterlinkPeer other) {
+    try (socket) {
+      boolean _ = serve(socket, false, other);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "interlink: {0}", e.toString());
+    } finally {
+      incomingConnections.give();
+    }
+  }
+
+  /** Runs a connection until it ends. Returns whether the handshake succeeded. */
+  private boolean serve(SocketChannel socket, boolean dialled, InterlinkPeer other)
+      throws IOException {
+    var line = new PeerSocket(socket, env.ticker());
+    sockets.add(line);
+    try (line) {
+      if (closed) {
+        return false;
+      }
+      run(agree(line, dialled, other));
+      return true;
+    } catch (IOException e) {
+      recordFailure(
+          other, e.getMessage() == null ? "the other head closed the connection" : e.getMessage());
+      return false;
+    } finally {
+      sockets.remove(line);
+    }
+  }
+
+  private InterlinkSession agree(PeerSocket line, boolean dialled, InterlinkPeer other)
+      throws IOException {
+    long until = env.ticker().read() + HANDSHAKE_TIMEOUT.toNanos();
+    ConnectionWatchdog.Watched limit =
+        now -> {
+          if (now - until > 0) {
+            line.abort();
+          }
+        };
+    watch.add(limit);
+    try {
+      TlsStream transport = tls.handshake(line, dialled, other.name());
+      transport.enlargeBuffers(InterlinkSendQueue.WRITE_BYTES);
+      ByteBuffer memory = ByteBuffer.allocate(InterlinkSendQueue.WRITE_BYTES);
+      var input = new ConnectionInputBuffer(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
+      InterlinkCompatibilitySettings terms = view.terms();
+      DualClockTimestamp before = DualClockTimestamp.now(env.ticker(), env.wallClock());
+      boolean takesLoaded =
+          new InterlinkHandshake(transport, input)
+              .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
+      // The reader consumes all available data, so a second read would find nothing.
+      line.setWaitBeforeRead(true);
+      return new InterlinkSession(env, transport, input, other, listener, before, takesLoaded);
+    } catch (
+        SSLException
+            e) { // In TLS, the connecting side can finish the handshake before the other side has
+      // accepted its certificate.
+      throw new IOException(tls.explain(e), e);
+    } catch (IOException e) {
+      throw env.ticker().read() - until > 0
+          ? new IOException("no answer for %d s".formatted(HANDSHAKE_TIMEOUT.toSeconds()), e)
+          : e;
+    } finally {
+      watch.remove(limit);
+    }
+  }
+
+  // ---- Established sessions
+
+  /** Runs a session once the previous session has ended. */
+  private void run(InterlinkSession session) {
+    if (!takeOver(session)) {
+      session.end("replaced by a newer connection");
+      return;
+    }
+    ConnectionWatchdog.Watched right = _ -> endIfPeerChanged(session);
+    watch.add(session);
+    watch.add(right);
+    try {
+      updateStatus(true, Optional.empty());
+      LOG.log(Level.INFO, "{0}: up", session);
+      session.run();
+    } finally {
+      watch.remove(right);
+      watch.remove(session);
+      updateStatus(false, Optional.of(session.reason()));
+      LOG.log(Level.INFO, "{0}: down, {1}", session, session.reason());
+      leave(session);
+    }
+  }
+
+  /** Ends the session if this head should now be connected to a different head. */
+  private void endIfPeerChanged(InterlinkSession session) {
+    view.other()
+        .filter(other -> other.node() != session.peer().node())
+        .ifPresent(other ->
+            session.end("this head must now connect to %s instead".formatted(other.name())));
+  }
+
+  /**
+   * Makes the given session the current one. The previous session, which the other head has
+   * abandoned, is ended first, and this method waits until it has stopped.
+   *
+   * @return false if the new session is no longer needed either
+   */
+  private boolean takeOver(InterlinkSession session) {
+    lock.lock();
+    try {
+      newest = session;
+      while (current != null && session.equals(newest) && !closed) {
+        current.end("the other head has reconnected");
+        changed.await();
+      }
+      if (!session.equals(newest) || closed) {
+        return false;
+      }
+      current = session;
+      return true;
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return false;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void leave(InterlinkSession session) {
+    lock.lock();
+    try {
+      current = null;
+      if (session.equals(newest)) {
+        newest = null; // Drop the session together with the buffers that it has lent.
+      }
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private synchronized void updateStatus(boolean up, Optional<String> trouble) {
+    status =
+        new InterlinkStatus(
+            up,
+            up == status.up() ? status.since() : env.wallClock().instant(),
+            trouble,
+            status.connections() + (up ? 1 : 0));
+  }
+
+  /** Records why the interlink is not connected. A reason that repeats is logged only once. */
+  private void recordFailure(InterlinkPeer other, String why) {
+    if (closed || status.up()) {
+      LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
+      return;
+    }
+    if (!status.trouble().equals(Optional.of(why))) {
+      LOG.log(Level.WARNING, "interlink to {0}: {1}", other.name(), why);
+    }
+    updateStatus(false, Optional.of(why));
+  }
+
+  /**
+   * Notifies the other head and shuts the interlink down. When this method returns, the listener
+   * receives no further calls and all threads of the link have stopped. The method returns after
+   * five seconds in any case.
+   */
+  @Override
+  public void close() throws IOException {
+    InterlinkSession last;
+    lock.lock();
+    try {
+      closed = true;
+      changed.signalAll();
+      last = current;
+    } finally {
+      lock.unlock();
+    }
+    acceptor.close();
+    if (last != null) {
+      last.sayGoodbye();
+    }
+    try {
+      // Wait for all threads except the connection watch.
+      boolean _ = await(() -> threads.get() <= 1, GOODBYE_TIMEOUT);
+      for (Closeable socket : sockets) {
+        socket.close();
+      }
+      watch.stop();
+      if (!await(() -> threads.get() == 0, STOP_TIMEOUT)) {
+        LOG.log(Level.ERROR, "the interlink threads did not stop in time");
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      watch.stop();
+    }
+  }
+
+  /**
+   * The source of a head's information about itself and the other head. The interlink queries this
+   * source again for each connection. The methods must not block.
+   */
+  public interface LinkView {
+
+    /** Returns this head. */
+    InterlinkPeer self();
+
+    /** Returns the other head, if it is in the cluster's view. */
+    Optional<InterlinkPeer> other();
+
+    /** Returns the settings that must be the same on both heads. */
+    InterlinkCompatibilitySettings terms();
+  }
+
+  /**
+   * The state of a head's connection to the other head, for display to operators.
+   *
+   * @param since when the link went up or down
+   * @param trouble why the last connection attempt failed; empty if the link is up or no attempt
+   *     has been made
+   * @param connections the number of connections so far
+   */
+  public record InterlinkStatus(
+      boolean up, Instant since, Optional<String> trouble, long connections) {}
+}

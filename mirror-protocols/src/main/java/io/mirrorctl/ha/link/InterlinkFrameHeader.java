@@ -1,0 +1,137 @@
+package io.mirrorctl.ha.link;
+
+import static java.util.stream.Collectors.toUnmodifiableMap;
+
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.ProtocolViolation;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.Map;
+
+/**
+ * The 16-byte header that precedes each payload on the interlink. The header contains the payload's
+ * length, channel, kind and flags, and the ID of the operation to which the payload belongs.
+ *
+ * @param last whether the frame ends a text or a transfer
+ */
+record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
+  static final int HEADER_BYTES = 16;
+
+  /** The fixed payload size of a message. */
+  static final int MESSAGE_BYTES = 256;
+
+  /** The maximum number of bytes of text or data in one frame. */
+  static final int PIECE_BYTES = 64 << 10;
+
+  static final int MAX_BYTES = HEADER_BYTES + MESSAGE_BYTES + PIECE_BYTES;
+
+  private static final int LAST = 1;
+
+  /** The layout of a payload. */
+  private enum Form {
+    MESSAGE,
+    /** A message followed by at least one byte of data. */
+    LOADED,
+    TEXT,
+    /** The {@link Region} to which the data belongs, followed by at least one byte of data. */
+    PIECE;
+
+    boolean allows(int length) {
+      return switch (this) {
+        case MESSAGE -> length == MESSAGE_BYTES;
+        case LOADED -> length > MESSAGE_BYTES && length <= MESSAGE_BYTES + PIECE_BYTES;
+        case TEXT -> length >= 0 && length <= PIECE_BYTES;
+        case PIECE -> length > Region.BYTES && length <= Region.BYTES + PIECE_BYTES;
+      };
+    }
+  }
+
+  /** The frame types, each with its channel and its number within that channel. */
+  enum Kind {
+    HELLO(0, 1, Form.TEXT),
+    READY(0, 2, Form.MESSAGE),
+    REFUSED(0, 3, Form.TEXT),
+    PING(0, 4, Form.MESSAGE),
+    PONG(0, 5, Form.MESSAGE),
+    GOODBYE(0, 6, Form.MESSAGE),
+    COMMAND(1, 1, Form.MESSAGE),
+    /**
+     * A command or a result with all its data inline. This frame type is sent only if the other
+     * head supports it.
+     */
+    LOADED_COMMAND(1, 2, Form.LOADED),
+    /** Data that the sending head transfers without a preceding request. */
+    PUSH(2, 1, Form.PIECE),
+    /** A request to transfer data from one buffer location to another. */
+    PULL(2, 2, Form.MESSAGE),
+    /** Data that was requested by a pull. */
+    PULLED(2, 3, Form.PIECE),
+    /** The completion of a push, or of a pull that has failed. */
+    DONE(2, 4, Form.MESSAGE),
+    /** A frame type that no release sends and that the receiver ignores. */
+    NOTICE(3, 1, Form.MESSAGE);
+
+    private static final Map<Integer, Kind> BY_CODE =
+        Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
+
+    /**
+     * The channel and the number combined into one 16-bit value, as the two bytes are read from the
+     * header.
+     */
+    private final int code;
+
+    private final Form form;
+
+    Kind(int channel, int number, Form form) {
+      this.code = channel | number << 8;
+      this.form = form;
+    }
+
+    private boolean hasMessage() {
+      return form == Form.MESSAGE || form == Form.LOADED;
+    }
+  }
+
+  /** Returns the header of a message. The content may be shorter than the fixed payload size. */
+  static InterlinkFrameHeader message(Kind kind, long id) {
+    return new InterlinkFrameHeader(kind, false, MESSAGE_BYTES, id);
+  }
+
+  /**
+   * Reads a header from the buffer's current position.
+   *
+   * @param from a buffer in little-endian order
+   * @throws ProtocolViolation if the header is invalid
+   */
+  static InterlinkFrameHeader read(ByteBuffer from) throws ProtocolViolation {
+    int length = from.getInt();
+    int code = Short.toUnsignedInt(from.getShort());
+    int flags = Short.toUnsignedInt(from.getShort());
+    long id = from.getLong();
+    Kind kind = Kind.BY_CODE.get(code);
+    if (kind == null) {
+      throw new ProtocolViolation(
+          "received a frame of kind %d on channel %d, which does not exist"
+              .formatted(code >> 8, code & 0xff));
+    }
+    if (!kind.form.allows(length)) {
+      throw new ProtocolViolation(
+          "received a %s frame with an invalid length of %s bytes"
+              .formatted(kind, Integer.toUnsignedString(length)));
+    }
+    if ((flags & ~LAST) != 0 || (flags != 0 && kind.hasMessage())) {
+      throw new ProtocolViolation(
+          "received a %s frame with invalid flags 0x%04x".formatted(kind, flags));
+    }
+    return new InterlinkFrameHeader(kind, flags == LAST, length, id);
+  }
+
+  /**
+   * Writes this header at the buffer's current position.
+   *
+   * @param into a buffer in little-endian order
+   */
+  void write(ByteBuffer into) {
+    into.putInt(length).putShort((short) kind.code).putShort((short) (last ? LAST : 0)).putLong(id);
+  }
+}

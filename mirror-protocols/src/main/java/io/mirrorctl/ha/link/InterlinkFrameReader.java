@@ -1,0 +1,169 @@
+package io.mirrorctl.ha.link;
+
+import io.mirrorctl.core.block.AioEngine;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.IoCompletionGroup;
+import io.mirrorctl.core.env.Env;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The reader thread of an interlink. The reader also submits the commands that arrive together, so
+ * that no other thread has to be woken for them. The reader does not wait for those commands to
+ * complete, because measurements showed that waiting costs more system calls than it saves.
+ *
+ * <p>A disk may block the reader while it submits commands. {@link #replaceIfBlocked} then starts
+ * another thread that continues reading, so that pings are still answered.
+ *
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
+ * #replaceIfBlocked}.
+ */
+final class InterlinkFrameReader {
+  /**
+   * The source of frames. Only the current reader calls its methods, except for {@link #failed}.
+   */
+  interface Source {
+    /**
+     * Waits for a frame and processes it, together with any further frames that have already
+     * arrived.
+     */
+    void read();
+
+    /** Returns whether there is nothing more to read. */
+    boolean hasEnded();
+
+    /** Reports a failure, after which the source must end. */
+    void failed(Throwable cause);
+
+    /** Reports that reading has stopped. Called once. */
+    void over();
+  }
+
+  private final Env env;
+
+  private final Source source;
+
+  /** The thread that is executing {@link Source#read}. */
+  private volatile @Nullable Thread reading;
+
+  /** The commands to start after the current read. Used by the reader thread. */
+  private List<Consumer<Batch>> starts = new ArrayList<>();
+
+  /** The commands that the reader is submitting, unless another thread has taken over reading. */
+  private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
+      new AtomicReference<>();
+
+  /** The submission that was in progress at the previous call of {@link #replaceIfBlocked}. */
+  private @Nullable List<Consumer<Batch>> lastSeen;
+
+  /** The number of former reader threads that are still blocked by a disk. */
+  private final AtomicInteger held = new AtomicInteger();
+
+  InterlinkFrameReader(Env env, Source source) {
+    this.env = env;
+
+    this.source = source;
+  }
+
+  /** Starts an operation; see {@link InterlinkSession#begin}. */
+  void begin(Consumer<Batch> start) {
+    if (Thread.currentThread().equals(reading)) {
+      starts.add(start);
+    } else {
+      submit(List.of(start));
+    }
+  }
+
+  /** Reads on the calling thread until the source has ended or another thread takes over. */
+  void run() {
+    try {
+      while (!source.hasEnded()) {
+        read();
+        if (!starts.isEmpty() && !submitArrived()) {
+          held.decrementAndGet();
+          return;
+        }
+      }
+    } catch (RuntimeException | Error e) {
+      source.failed(e);
+    }
+    source.over();
+  }
+
+  private void read() {
+    reading = Thread.currentThread();
+    try {
+      IoCompletionGroup.of(source::read);
+    } finally {
+      reading = null;
+    }
+  }
+
+  /**
+   * Submits the commands that have arrived, and returns whether this thread is still the reader.
+   */
+  private boolean submitArrived() {
+    List<Consumer<Batch>> arrived = starts;
+    starts = new ArrayList<>();
+    if (held.get()
+        > 0) { // The disk that blocks a former reader could also block this thread, so submit on
+      // another thread.
+      env.ioWhenPossible(() -> submit(arrived));
+      return true;
+    }
+    submitting.set(arrived);
+    submit(arrived);
+    return submitting.compareAndSet(arrived, null);
+  }
+
+  /**
+   * Submits a group of commands. This method never throws, because only the current reader may
+   * report that reading has stopped, and this thread may have been replaced.
+   */
+  private void submit(List<Consumer<Batch>> together) {
+    try {
+      Batch batch = AioEngine.ofThreadThatMayWait();
+      try {
+        for (Consumer<Batch> start : together) {
+          if (!batch.hasRoom()) {
+            batch.submit();
+          }
+          start.accept(batch);
+        }
+      } finally {
+        batch.submit();
+      }
+    } catch (RuntimeException | Error e) {
+      source.failed(e);
+    }
+  }
+
+  /**
+   * Starts another reader thread if the reader is still submitting the same commands as at the
+   * previous call.
+   */
+  @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
+  void replaceIfBlocked() {
+    List<Consumer<Batch>> now = submitting.get();
+    if (now != null && now == lastSeen) {
+      try {
+        env.io().execute(() -> relieve(now));
+      } catch (RejectedExecutionException | OutOfMemoryError e) {
+        // The next check tries again.
+      }
+    }
+    lastSeen = now;
+  }
+
+  private void relieve(List<Consumer<Batch>> blocked) {
+    if (submitting.compareAndSet(blocked, null)) {
+      held.incrementAndGet();
+      run();
+    }
+  }
+}

@@ -1,0 +1,280 @@
+package io.mirrorctl.ha.link;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.base.Splitter;
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.Sets;
+import io.mirrorctl.ha.link.InterlinkFrameHeader.Kind;
+import io.mirrorctl.ha.link.InterlinkHandshake.Hello.Difference;
+import io.mirrorctl.net.BlockingByteStream;
+import io.mirrorctl.net.ConnectionInputBuffer;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.ByteArrayOutputStream;
+import java.io.EOFException;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.charset.CharacterCodingException;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+
+/**
+ * The handshake in which two heads verify that their settings match. Each head sends a hello,
+ * starting with the head that initiated the connection. Each head then reports either that it is
+ * ready or which setting differs.
+ *
+ * <p>Threading: used by one thread.
+ */
+final class InterlinkHandshake {
+  private static final int MAX_TEXT_BYTES = 1 << 20;
+  private static final int MAX_SHOWN_CHARS = 1000;
+
+  /**
+   * The READY payload that announces support for inline data. Heads of the first release send 0.
+   */
+  private static final int TAKES_LOADED = 1;
+
+  private final BlockingByteStream transport;
+  private final ConnectionInputBuffer input;
+
+  InterlinkHandshake(BlockingByteStream transport, ConnectionInputBuffer input) {
+    this.transport = transport;
+    this.input = input;
+  }
+
+  /**
+   * Performs the handshake.
+   *
+   * @param dialled whether this head initiated the connection
+   * @param expected the hello that the other head must send
+   * @return whether the other head accepts {@link Kind#LOADED_COMMAND}
+   * @throws IOException if the heads differ or the other head violates the protocol; the message
+   *     gives the details
+   */
+  boolean agree(boolean dialled, Hello own, Hello expected) throws IOException {
+    if (dialled) {
+      sendText(Kind.HELLO, own.encode());
+    }
+    Hello came = Hello.decode(readText(Kind.HELLO));
+    if (!dialled) {
+      sendText(Kind.HELLO, own.encode());
+    }
+    Optional<Difference> difference = expected.firstDifference(came);
+    if (difference.isPresent()) {
+      sendText(Kind.REFUSED, difference.get().toString().getBytes(UTF_8));
+      drainReply();
+      throw new IOException("the heads differ in " + difference.get());
+    }
+    ByteBuffer ready = buffer(InterlinkFrameHeader.MESSAGE_BYTES);
+    InterlinkFrameHeader.message(Kind.READY, 0).write(ready);
+    transport.write(ready.putInt(TAKES_LOADED).rewind());
+    return readReady();
+  }
+
+  /**
+   * Reads the other head's reply before the connection is closed. Closing earlier could prevent the
+   * other head from learning why it was refused.
+   */
+  private void drainReply() {
+    try {
+      boolean _ = readReady();
+    } catch (IOException e) {
+      // The content of the reply does not matter.
+    }
+  }
+
+  private boolean readReady() throws IOException {
+    InterlinkFrameHeader frame = next();
+    return switch (frame.kind()) {
+      case READY -> {
+        input.require(frame.length());
+        boolean takesLoaded = input.bytes().getInt(input.bytes().position()) == TAKES_LOADED;
+        input.skip(frame.length());
+        yield takesLoaded;
+      }
+      case REFUSED -> {
+        String why = Hello.text(readText(frame));
+        throw new IOException(
+            "the other head reports that the heads differ in "
+                + why.substring(0, Math.min(why.length(), MAX_SHOWN_CHARS))
+                    .replaceAll("\\p{Cntrl}", "?"));
+      }
+      default -> throw new ProtocolViolation(frame.kind() + " was received instead of READY");
+    };
+  }
+
+  // ---- Texts, split into frames of the maximum length
+
+  private void sendText(Kind kind, byte[] text) throws IOException {
+    int at = 0;
+    do {
+      int length = Math.min(InterlinkFrameHeader.PIECE_BYTES, text.length - at);
+      ByteBuffer out = buffer(length);
+      new InterlinkFrameHeader(kind, at + length == text.length, length, 0).write(out);
+      transport.write(out.put(text, at, length).flip());
+      at += length;
+    } while (at < text.length);
+  }
+
+  private static ByteBuffer buffer(int payload) {
+    return ByteBuffer.allocate(InterlinkFrameHeader.HEADER_BYTES + payload)
+        .order(ByteOrder.LITTLE_ENDIAN);
+  }
+
+  private byte[] readText(Kind kind) throws IOException {
+    InterlinkFrameHeader frame = next();
+    if (frame.kind() != kind) {
+      throw new ProtocolViolation(
+          "received a %s frame instead of %s".formatted(frame.kind(), kind));
+    }
+    return readText(frame);
+  }
+
+  private byte[] readText(InterlinkFrameHeader first) throws IOException {
+    var text = new ByteArrayOutputStream();
+    InterlinkFrameHeader frame = first;
+    while (true) {
+      byte[] part = new byte[frame.length()];
+      input.readFully(ByteBuffer.wrap(part));
+      text.writeBytes(part);
+      if (frame.last()) {
+        return text.toByteArray();
+      }
+      if (text.size() > MAX_TEXT_BYTES || part.length == 0) {
+        throw new ProtocolViolation("received a %s text that does not end".formatted(frame.kind()));
+      }
+      frame = next();
+      if (frame.kind() != first.kind()) {
+        throw new ProtocolViolation(
+            "received a %s frame in the middle of a %s text".formatted(frame.kind(), first.kind()));
+      }
+    }
+  }
+
+  private InterlinkFrameHeader next() throws IOException {
+    if (!input.await(InterlinkFrameHeader.HEADER_BYTES)) {
+      throw new EOFException("the other head closed the connection");
+    }
+    return InterlinkFrameHeader.read(input.bytes());
+  }
+
+  /**
+   * The first message that a head sends. It consists of {@code name=value} lines, starting with the
+   * protocol version.
+   *
+   * @param fields the fields in the order of the lines
+   */
+  record Hello(ImmutableMap<String, String> fields) {
+    private static final String VERSION_FIELD = "interlink";
+
+    /**
+     * The version of the interlink protocol, which is independent of the release. Heads with
+     * different protocol versions do not connect. To stay compatible, announce a new feature in a
+     * field that earlier releases fill with zeroes, as READY does.
+     */
+    private static final String VERSION = "2";
+
+    private static final int MAX_VALUE_CHARS = 300;
+
+    /**
+     * The first setting in which the heads differ.
+     *
+     * @param here the value on this head
+     * @param there the value on the other head
+     */
+    record Difference(String field, String here, String there) {
+      @Override
+      public String toString() {
+        return "%s: here %s, there %s".formatted(field, here, there);
+      }
+    }
+
+    Hello {
+      fields.forEach((name, value) ->
+          checkArgument(
+              !name.isEmpty() && isLine(name) && isLine(value) && !name.contains("="),
+              "%s=%s",
+              name,
+              value));
+    }
+
+    /**
+     * Returns the hello message that the given head sends. The other head uses this method to
+     * compute the hello that it expects.
+     */
+    static Hello of(InterlinkPeer head, InterlinkCompatibilitySettings terms) {
+      return new Hello(
+          ImmutableMap.<String, String>builder()
+              .put(VERSION_FIELD, VERSION)
+              .put("node", Integer.toString(head.node()))
+              .put("name", head.name())
+              .put("incarnation", Long.toString(head.incarnation()))
+              .putAll(terms.fields())
+              .buildOrThrow());
+    }
+
+    private static boolean isLine(String text) {
+      return text.chars().noneMatch(Character::isISOControl);
+    }
+
+    /**
+     * Compares this expected hello with the received hello.
+     *
+     * @return the first difference, looking at this hello's fields first and then at those of the
+     *     received hello
+     */
+    Optional<Difference> firstDifference(Hello came) {
+      return Sets.union(fields.keySet(), came.fields.keySet()).stream()
+          .filter(name -> !Objects.equals(fields.get(name), came.fields.get(name)))
+          .findFirst()
+          .map(name -> new Difference(name, shown(name), came.shown(name)));
+    }
+
+    private String shown(String name) {
+      String value = fields.getOrDefault(name, "none");
+      return value.length() > MAX_VALUE_CHARS ? value.substring(0, MAX_VALUE_CHARS) + "..." : value;
+    }
+
+    byte[] encode() {
+      var text = new StringBuilder();
+      fields.forEach((name, value) -> text.append(name).append('=').append(value).append('\n'));
+      return text.toString().getBytes(UTF_8);
+    }
+
+    /**
+     * Decodes the output of {@link #encode}.
+     *
+     * @throws ProtocolViolation if the bytes are not a valid hello
+     */
+    static Hello decode(byte[] bytes) throws ProtocolViolation {
+      Map<String, String> fields = new LinkedHashMap<>();
+      String text = text(bytes);
+      if (!text.startsWith(VERSION_FIELD + "=") || !text.endsWith("\n")) {
+        throw new ProtocolViolation("the peer's first message is not an interlink hello");
+      }
+      for (String line : Splitter.on('\n').split(text.substring(0, text.length() - 1))) {
+        int equals = line.indexOf('=');
+        if (equals <= 0 || !isLine(line)) {
+          throw new ProtocolViolation("the hello message contains a line that is not name=value");
+        }
+        if (fields.put(line.substring(0, equals), line.substring(equals + 1)) != null) {
+          throw new ProtocolViolation("the hello message contains a duplicate name");
+        }
+      }
+      return new Hello(ImmutableMap.copyOf(fields));
+    }
+
+    /** Decodes the bytes as UTF-8, rejecting malformed input. */
+    static String text(byte[] bytes) throws ProtocolViolation {
+      try {
+        return UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+      } catch (CharacterCodingException e) {
+        throw new ProtocolViolation("received text that is not valid UTF-8");
+      }
+    }
+  }
+}

@@ -1,0 +1,22 @@
+package io.mirrorctl.ha.link;
+
+/** The outcome of a request to a {@link InterlinkSession}. */
+public enum InterlinkRequestResult {
+  /**
+   * The transfer is in flight, and its {@link InterlinkSession.Completion} is called when it ends.
+   */
+  WAIT,
+  /**
+   * The request succeeded. For a message, this means only that it is queued; only a response proves
+   * that it has arrived.
+   */
+  SUCCESS,
+  /** The other head no longer lends the buffer. */
+  ERROR,
+  /** The data is empty or its length differs from that of the remote location. Nothing was sent. */
+  INVALID,
+  /** The link is down. Anything that was in flight may or may not have arrived. */
+  DISCONNECTED,
+  /** Too much is already in flight. Nothing was sent. */
+  BUSY
+}

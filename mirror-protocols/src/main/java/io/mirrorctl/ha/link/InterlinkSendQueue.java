@@ -1,0 +1,375 @@
+package io.mirrorctl.ha.link;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.IoCompletionGroup;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.ha.link.InterlinkFrameHeader.Kind;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.BlockingByteStream;
+import io.mirrorctl.net.OutgoingMessageQueue;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.ArrayDeque;
+import java.util.Queue;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The send queue of an interlink. Messages are sent in order, interleaved with the pieces of data
+ * transfers, which are served round-robin.
+ *
+ * <p>Threading: safe to call from any thread; no method blocks.
+ */
+final class InterlinkSendQueue
+    implements OutgoingMessageQueue.SendListener<InterlinkSendQueue.Parcel> {
+  /** The maximum number of queued messages that this head has initiated. */
+  private static final int MAX_MESSAGES = 1024;
+
+  /**
+   * The maximum number of queued messages including replies, which may exceed {@link
+   * #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
+   */
+  private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
+
+  /**
+   * The maximum number of queued transfers, which covers all buffers that each of the two heads can
+   * lend.
+   */
+  private static final int MAX_TRANSFERS = 2 * InterlinkSession.BUFFERS;
+
+  /** The maximum number of data pieces behind which a message may have to wait. */
+  private static final int MAX_PIECES = 2;
+
+  private static final int ONE_MESSAGE =
+      InterlinkFrameHeader.HEADER_BYTES + InterlinkFrameHeader.MESSAGE_BYTES;
+
+  /**
+   * The size at which nothing more is added to a socket write. This size corresponds to about
+   * twenty requests of 4 KiB.
+   */
+  private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
+
+  /**
+   * The maximum size of a write. A write that the transport cannot accept without blocking occupies
+   * a thread.
+   */
+  static final int WRITE_BYTES =
+      WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + ONE_MESSAGE;
+
+  /**
+   * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content
+   * means success.
+   */
+  static final Consumer<ByteBuffer> NOTHING = _ -> {};
+
+  /** The content of {@link Kind#DONE} if a buffer is no longer lent. */
+  static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
+
+  private final RemoteBufferRegistry buffers;
+  private final Consumer<String> end;
+  private final OutgoingMessageQueue<Parcel> outbox;
+  private final Runnable writing;
+
+  /** The number of messages that have not been sent yet. */
+  private final AtomicInteger messages = new AtomicInteger();
+
+  /**
+   * The transfers that are waiting for their turn. The queue's monitor also guards the next field.
+   */
+  @GuardedBy("itself")
+  private final Queue<Transfer> transfers = new ArrayDeque<>();
+
+  @GuardedBy("transfers")
+  private int pieces;
+
+  private volatile boolean closed;
+
+  /**
+   * Creates an empty queue.
+   *
+   * @param patient the executor for writes that have to wait for the other head
+   * @param end called with the reason when nothing more can be sent
+   */
+  InterlinkSendQueue(
+      BlockingByteStream transport,
+      RemoteBufferRegistry buffers,
+      Executor patient,
+      Consumer<String> end) {
+    this.buffers = buffers;
+    this.end = end;
+    this.outbox = new OutgoingMessageQueue<>(transport, new WriteBuffer(), patient, this);
+    this.writing = outbox::sendWithoutWaiting;
+  }
+
+  /** An item in the send queue. */
+  interface Parcel {
+    void writeTo(ByteBuffer out);
+
+    /** Reports that the item has been sent or will never be sent. */
+    void gone();
+  }
+
+  private record Message(ByteBuffer bytes, @Nullable ByteBuffer data, Runnable whenGone)
+      implements Parcel {
+    @Override
+    public void writeTo(ByteBuffer out) {
+      out.put(bytes);
+      if (data != null) {
+        out.put(data);
+      }
+    }
+
+    @Override
+    public void gone() {
+      whenGone.run();
+    }
+  }
+
+  // ---- Messages
+
+  /**
+   * Queues a message, unless too many are already queued.
+   *
+   * @param content writes the content with relative puts; the rest of the message is zeroes
+   */
+  InterlinkRequestResult send(Kind kind, long id, Consumer<ByteBuffer> content) {
+    return send(new Message(encode(kind, id, content), null, messages::decrementAndGet));
+  }
+
+  /**
+   * Queues a message that is followed by inline data, unless too many messages are already queued.
+   *
+   * @param data must remain unchanged until completion is reported or the link is down
+   * @param whenGone the completion callback, which is called only if the message was queued and
+   *     must not block
+   */
+  InterlinkRequestResult send(
+      Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
+    ByteBuffer message = encode(kind, id, data.remaining(), content);
+    return send(
+        new Message(
+            message,
+            data.duplicate(),
+            () -> {
+              messages.decrementAndGet();
+              whenGone.run();
+            }));
+  }
+
+  private InterlinkRequestResult send(Message message) {
+    if (closed) {
+      return InterlinkRequestResult.DISCONNECTED;
+    }
+    if (messages.get() >= MAX_MESSAGES) {
+      return InterlinkRequestResult.BUSY;
+    }
+    add(message);
+    return InterlinkRequestResult.SUCCESS;
+  }
+
+  /**
+   * Queues a reply that the other head is waiting for, regardless of the normal queue limit.
+   *
+   * @throws ProtocolViolation if the other head keeps sending requests without reading the replies
+   */
+  void answer(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
+    if (messages.get() >= MAX_MESSAGES_WITH_REPLIES) {
+      throw new ProtocolViolation(
+          "the other head is not reading replies; %d are queued".formatted(messages.get()));
+    }
+    if (!closed) {
+      add(new Message(encode(kind, id, content), null, messages::decrementAndGet));
+    }
+  }
+
+  private void add(Message message) {
+    messages.incrementAndGet();
+    outbox.add(message);
+    IoCompletionGroup.afterwards(writing);
+  }
+
+  static ByteBuffer encode(Kind kind, long id, Consumer<ByteBuffer> content) {
+    return encode(kind, id, 0, content);
+  }
+
+  private static ByteBuffer encode(
+      Kind kind, long id, int dataBytes, Consumer<ByteBuffer> content) {
+    ByteBuffer message = ByteBuffer.allocate(ONE_MESSAGE).order(ByteOrder.LITTLE_ENDIAN);
+    new InterlinkFrameHeader(kind, false, InterlinkFrameHeader.MESSAGE_BYTES + dataBytes, id)
+        .write(message);
+    content.accept(message);
+    return message.rewind();
+  }
+
+  // ---- Transfers
+
+  /**
+   * Queues a data transfer, unless too many are in flight.
+   *
+   * @param kind {@link Kind#PUSH} or {@link Kind#PULLED}
+   * @param behind an encoded message that immediately follows the data, or null for none
+   */
+  boolean send(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
+    synchronized (transfers) {
+      if (transfers.size() >= MAX_TRANSFERS) {
+        return false;
+      }
+      transfers.add(new Transfer(kind, id, from, to, behind));
+    }
+    sendPieces();
+    return true;
+  }
+
+  private void sendPieces() {
+    synchronized (transfers) {
+      while (pieces < MAX_PIECES && !transfers.isEmpty() && !closed) {
+        pieces++;
+        outbox.add(transfers.remove());
+      }
+    }
+    IoCompletionGroup.afterwards(writing);
+  }
+
+  /**
+   * A transfer in progress from a buffer that this head has lent to a buffer that the other head
+   * has lent.
+   */
+  private final class Transfer implements Parcel {
+    private final Kind kind;
+    private final long id;
+    private final Region from;
+    private final Region to;
+    private final @Nullable ByteBuffer behind;
+    private int sent;
+
+    Transfer(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
+      this.kind = kind;
+      this.id = id;
+      this.from = from;
+      this.to = to;
+      this.behind = behind;
+    }
+
+    /** Writes the next piece. */
+    @Override
+    public void writeTo(ByteBuffer out) {
+      int length = Math.min(InterlinkFrameHeader.PIECE_BYTES, from.length() - sent);
+      boolean last = sent + length == from.length();
+      int begin = out.position();
+      new InterlinkFrameHeader(kind, last, Region.BYTES + length, id).write(out);
+      to.part(sent, length).write(out);
+      if (!isCopied(from.part(sent, length), out)) {
+        out.position(begin);
+        out.put(encode(Kind.DONE, id, FAILED));
+        sent = from.length();
+        return;
+      }
+      sent += length;
+      if (last && behind != null) {
+        out.put(behind);
+      }
+    }
+
+    private boolean isCopied(Region from, ByteBuffer out) {
+      try {
+        return buffers.read(from, out);
+      } catch (ProtocolViolation e) {
+        // This cannot happen, because the region was validated before the transfer was queued.
+        throw new IllegalStateException(e);
+      }
+    }
+
+    @Override
+    public void gone() {
+      synchronized (transfers) {
+        pieces--;
+        if (sent < from.length()) {
+          transfers.add(this);
+        }
+      }
+      sendPieces();
+    }
+  }
+
+  // ---- Shutdown
+
+  /** Sends a goodbye message after all queued messages, and then closes the link. */
+  void sayGoodbye() {
+    if (!closed) {
+      add(
+          new Message(
+              encode(Kind.GOODBYE, 0, NOTHING), null, () -> end.accept("closed by this head")));
+      closed = true;
+    }
+  }
+
+  /** Stops sending. */
+  void drop() {
+    closed = true;
+  }
+
+  // ---- Outbox callbacks
+
+  @Override
+  public void gone(Parcel parcel) {
+    parcel.gone();
+  }
+
+  @Override
+  public void writing(long bytes) {} // The pings detect when the other head is not reading.
+
+  @Override
+  public void broken(IOException cause) {
+    end.accept(String.valueOf(cause.getMessage()));
+  }
+
+  /** The data that is sent in one write. */
+  private static final class WriteBuffer implements OutgoingMessageQueue.BatchEncoder<Parcel> {
+    private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+
+    private final ByteBuffer[] outs = {out};
+    private boolean packed;
+
+    @Override
+    public boolean hasRoom() {
+      return out.position() < WRITE_THRESHOLD_BYTES;
+    }
+
+    @Override
+    public void add(Parcel parcel) {
+      Invariant.check(!packed, "an item was added to a write that is already in progress");
+      parcel.writeTo(out);
+    }
+
+    @Override
+    public long bytes() {
+      return packed ? out.limit() : out.position();
+    }
+
+    @Override
+    public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
+      if (!packed) {
+        packed = true;
+        out.flip();
+      }
+      if (!mayWait) {
+        return transport.writeNow(outs, 1);
+      }
+      transport.write(out);
+      return true;
+    }
+
+    @Override
+    public void clear() {
+      packed = false;
+      out.clear();
+    }
+
+    @Override
+    public void close() {}
+  }
+}

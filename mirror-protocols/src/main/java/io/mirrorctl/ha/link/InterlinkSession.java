@@ -1,0 +1,552 @@
+package io.mirrorctl.ha.link;
+
+import com.google.common.base.MoreObjects;
+import com.google.common.collect.ImmutableList;
+import com.google.common.util.concurrent.Uninterruptibles;
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.DualClockTimestamp;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.link.InterlinkFrameHeader.Kind;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.net.BlockingByteStream;
+import io.mirrorctl.net.ConnectionInputBuffer;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One connection between two heads, from the completion of the handshake until the connection ends.
+ * Each new connection is a new session, so traffic from different connections is never confused.
+ *
+ * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
+ * calls the listener and the completions.
+ */
+public final class InterlinkSession implements ConnectionWatchdog.Watched {
+  private static final System.Logger LOG = System.getLogger(InterlinkSession.class.getName());
+
+  /** The number of buffers that each head can lend to the other at a time. */
+  static final int BUFFERS = 256;
+
+  /** The maximum size of a lent buffer. */
+  static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
+
+  /**
+   * A callback that is called once with the outcome of a transfer that started with {@link
+   * InterlinkRequestResult#WAIT}.
+   */
+  @FunctionalInterface
+  public interface Completion {
+    /**
+     * Reports the outcome. The buffer belongs to the caller again.
+     *
+     * @param how SUCCESS, ERROR or DISCONNECTED
+     */
+    void ended(InterlinkRequestResult how);
+  }
+
+  private final Env env;
+  private final BlockingByteStream transport;
+  private final ConnectionInputBuffer input;
+  private final InterlinkPeer peer;
+  private final InterlinkMessageListener listener;
+  private final PingTracker pings;
+  private final RemoteBufferRegistry buffers = new RemoteBufferRegistry(BUFFERS, BUFFER_BYTES);
+  private final InterlinkSendQueue queue;
+  private final InterlinkFrameReader reader;
+  private final boolean acceptsInline;
+
+  private final AtomicReference<@Nullable String> reason = new AtomicReference<>();
+
+  private volatile boolean ended;
+  private final CountDownLatch down = new CountDownLatch(1);
+
+  /** The number of the last ping that was received. */
+  private volatile long lastReceivedPing;
+
+  /**
+   * The transfers that this head has started. The map's monitor also guards the next two fields.
+   */
+  @GuardedBy("itself")
+  private final Map<Long, PendingTransfer> pending = new LinkedHashMap<>();
+
+  @GuardedBy("pending")
+  private long lastId;
+
+  @GuardedBy("pending")
+  private boolean over;
+
+  /**
+   * Creates a session on an established transport.
+   *
+   * @param input the input of the transport, positioned after the handshake
+   * @param agreed a moment before this head reported that it is ready
+   * @param takesLoaded whether the other head accepts messages with inline data
+   */
+  InterlinkSession(
+      Env env,
+      BlockingByteStream transport,
+      ConnectionInputBuffer input,
+      InterlinkPeer peer,
+      InterlinkMessageListener listener,
+      DualClockTimestamp agreed,
+      boolean takesLoaded) {
+    this.env = env;
+    this.transport = transport;
+    this.input = input;
+    this.peer = peer;
+    this.listener = listener;
+    this.pings = new PingTracker(agreed);
+    this.acceptsInline = takesLoaded;
+    this.queue = new InterlinkSendQueue(transport, buffers, env::ioWhenPossible, this::end);
+    this.reader = new InterlinkFrameReader(env, new Frames());
+  }
+
+  /** A transfer that this head has started. */
+  private static final class PendingTransfer {
+    private final RemoteBufferHandle memory;
+    private final Completion completion;
+
+    /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
+    private int missing;
+
+    PendingTransfer(RemoteBufferHandle memory, int missing, Completion completion) {
+      this.memory = memory;
+      this.missing = missing;
+      this.completion = completion;
+    }
+  }
+
+  /** Returns the other head. */
+  public InterlinkPeer peer() {
+    return peer;
+  }
+
+  // ---- Sending
+
+  /**
+   * Sends a message. The other head receives messages in the order in which they were sent.
+   *
+   * @param id the ID that is passed to the other head's listener
+   * @param content writes up to 256 bytes with relative puts, in little-endian order
+   * @return SUCCESS, BUSY or DISCONNECTED
+   */
+  public InterlinkRequestResult send(long id, Consumer<ByteBuffer> content) {
+    return queue.send(Kind.COMMAND, id, content);
+  }
+
+  /**
+   * Returns whether data of this size can be sent with {@link #sendInline}. Data that cannot be
+   * sent inline must be transferred through {@link #lend}.
+   */
+  public boolean acceptsInline(int bytes) {
+    return acceptsInline && bytes <= InterlinkFrameHeader.PIECE_BYTES;
+  }
+
+  /**
+   * Sends a message followed by inline data, whose size {@link #acceptsInline} must have allowed.
+   *
+   * @param data the buffer whose remaining bytes are sent; it belongs to the link until completion
+   *     is reported or the link is down
+   * @param whenGone called once if this method returns SUCCESS; must not block
+   * @return the same results as {@link #send}
+   */
+  public InterlinkRequestResult sendInline(
+      long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
+    return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
+  }
+
+  /**
+   * Returns the inline data that follows a received message. The buffer has no remaining bytes if
+   * there is no such data.
+   */
+  public static ByteBuffer inlineData(ByteBuffer message) {
+    return message.duplicate().position(InterlinkFrameHeader.MESSAGE_BYTES);
+  }
+
+  /**
+   * Lends the remaining bytes of a buffer to the other head, which can read them with {@link #pull}
+   * or write them with {@link #push}.
+   *
+   * @return the loan, or null if too many buffers are lent
+   */
+  public @Nullable RemoteBufferHandle lend(ByteBuffer memory, Access access) {
+    return buffers.lend(memory, access);
+  }
+
+  /**
+   * Sends the remaining bytes of a buffer to a buffer that the other head has lent.
+   *
+   * @param data belongs to the link until the completion is called
+   * @return WAIT, or the reason why the data is not sent
+   */
+  public InterlinkRequestResult push(ByteBuffer data, Region to, Completion completion) {
+    return push(data, to, null, completion);
+  }
+
+  /**
+   * Sends the remaining bytes of a buffer to a buffer that the other head has lent, followed by a
+   * message that the other head receives once all data has arrived.
+   *
+   * @param id the ID of the message; this parameter and the content are as for {@link #send}
+   * @return WAIT, or the reason why neither the data nor the message is sent
+   */
+  public InterlinkRequestResult push(
+      ByteBuffer data, Region to, long id, Consumer<ByteBuffer> content, Completion completion) {
+    return push(data, to, InterlinkSendQueue.encode(Kind.COMMAND, id, content), completion);
+  }
+
+  private InterlinkRequestResult push(
+      ByteBuffer data, Region to, @Nullable ByteBuffer behind, Completion completion) {
+    return begin(
+        data,
+        Access.READ,
+        to,
+        completion,
+        (id, here) ->
+            queue.send(Kind.PUSH, id, here, to, behind)
+                ? InterlinkRequestResult.SUCCESS
+                : InterlinkRequestResult.BUSY);
+  }
+
+  /**
+   * Fills the remaining bytes of a buffer from a buffer that the other head has lent.
+   *
+   * @param into belongs to the link until the completion is called
+   * @return WAIT, or the reason why the data is not requested
+   */
+  public InterlinkRequestResult pull(Region from, ByteBuffer into, Completion completion) {
+    return begin(
+        into,
+        Access.WRITE,
+        from,
+        completion,
+        (id, here) ->
+            queue.send(
+                Kind.PULL,
+                id,
+                message -> {
+                  from.write(message);
+                  here.write(message);
+                }));
+  }
+
+  private interface Start {
+    InterlinkRequestResult of(long id, Region here);
+  }
+
+  private InterlinkRequestResult begin(
+      ByteBuffer data, Access access, Region there, Completion completion, Start start) {
+    if (!data.hasRemaining()
+        || data.remaining() > BUFFER_BYTES
+        || data.remaining() != there.length()) {
+      return InterlinkRequestResult.INVALID;
+    }
+    RemoteBufferHandle memory = buffers.lend(data, access);
+    if (memory == null) {
+      return InterlinkRequestResult.BUSY;
+    }
+    long id;
+    synchronized (pending) {
+      if (over) {
+        memory.end();
+        return InterlinkRequestResult.DISCONNECTED;
+      }
+      id = ++lastId;
+      int missing = access == Access.WRITE ? there.length() : 0;
+      pending.put(id, new PendingTransfer(memory, missing, completion));
+    }
+    boolean isBusy = start.of(id, memory.place()) == InterlinkRequestResult.BUSY;
+    if (isBusy && remove(id) != null) {
+      memory.end();
+      return InterlinkRequestResult.BUSY;
+    }
+    // WAIT is correct even if the link goes down now, because the completion then reports the
+    // disconnection.
+    return InterlinkRequestResult.WAIT;
+  }
+
+  private @Nullable PendingTransfer begun(long id) {
+    synchronized (pending) {
+      return pending.get(id);
+    }
+  }
+
+  private @Nullable PendingTransfer remove(long id) {
+    synchronized (pending) {
+      return pending.remove(id);
+    }
+  }
+
+  // ---- Age of messages
+
+  /**
+   * Returns the number of the last ping received from the other head. If this head includes the
+   * number in a later message, the other head can compute an upper bound on that message's age; see
+   * {@link #nanosSince}.
+   */
+  public long lastReceivedPing() {
+    return lastReceivedPing;
+  }
+
+  /**
+   * Returns an upper bound on the age of any action that the other head took after it had {@link
+   * #lastReceivedPing received} the given ping.
+   *
+   * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
+   */
+  public long nanosSince(long ping) {
+    return pings.nanosSince(ping, now());
+  }
+
+  private DualClockTimestamp now() {
+    return DualClockTimestamp.now(env.ticker(), env.wallClock());
+  }
+
+  /**
+   * Pings the other head when a ping is due, and closes the link if the other head does not
+   * respond.
+   */
+  @Override
+  public void check(long ticks) { // The ticks are not used, because the wall clock matters too.
+    reader.replaceIfBlocked();
+    DualClockTimestamp now = now();
+    if (pings.isSilent(now)) {
+      end("no answer for 2 s");
+    } else if (pings.isDue(now)) {
+      try {
+        queue.answer(Kind.PING, pings.next(now), InterlinkSendQueue.NOTHING);
+      } catch (ProtocolViolation e) {
+        end(e.getMessage());
+      }
+    }
+  }
+
+  // ---- Lifecycle
+
+  /**
+   * Ends the session, unless it has already ended for another reason. The listener is notified
+   * shortly afterwards.
+   */
+  public void end(String why) {
+    boolean _ = reason.compareAndSet(null, why);
+    ended = true;
+    queue.drop();
+    transport.abort();
+  }
+
+  /** Ends the session once all messages have been sent. */
+  void sayGoodbye() {
+    boolean _ = reason.compareAndSet(null, "closed by this head");
+    queue.sayGoodbye();
+  }
+
+  /** Returns the human-readable reason why the session has ended. */
+  String reason() {
+    return String.valueOf(reason.get());
+  }
+
+  /**
+   * Runs the session from link up to link down. Other threads read and notify the listener; this
+   * method returns when the link is down.
+   */
+  void run() {
+    try {
+      listener.up(this);
+      env.io().execute(reader::run);
+      Uninterruptibles.awaitUninterruptibly(down);
+    } catch (RejectedExecutionException | OutOfMemoryError e) {
+      end("no thread is available for the connection: " + e.getMessage());
+      notifyDown();
+    } catch (RuntimeException | Error e) {
+      fail(e);
+      notifyDown();
+    }
+  }
+
+  private void fail(Throwable cause) {
+    end(cause.toString());
+    LOG.log(Level.ERROR, "interlink " + peer, cause);
+  }
+
+  /**
+   * Starts an operation that a disk may block, together with all other operations that have just
+   * arrived. This method is intended for the thread that calls the listener; on any other thread
+   * the operation starts immediately.
+   *
+   * @param start adds the operation to a batch, which is submitted afterwards; must not throw
+   */
+  public void begin(Consumer<Batch> start) {
+    reader.begin(start);
+  }
+
+  private void notifyDown() {
+    List<PendingTransfer> rest;
+    synchronized (pending) {
+      over = true;
+      rest = ImmutableList.copyOf(pending.values());
+      pending.clear();
+    }
+    rest.forEach(one -> complete(one, InterlinkRequestResult.DISCONNECTED));
+    try {
+      listener.down(this, reason());
+    } catch (RuntimeException | Error e) {
+      LOG.log(Level.ERROR, "interlink " + peer, e);
+    }
+  }
+
+  private void complete(PendingTransfer one, InterlinkRequestResult how) {
+    one.memory.end();
+    try {
+      one.completion.ended(how);
+    } catch (RuntimeException | Error e) { // The other transfers still need their completions.
+      LOG.log(Level.ERROR, "interlink " + peer, e);
+    }
+  }
+
+  // ---- Receiving
+
+  private final class Frames implements InterlinkFrameReader.Source {
+    @Override
+    public void read() {
+      try {
+        do {
+          readOne();
+        } while (!ended && isNextHere());
+      } catch (IOException e) {
+        end(MoreObjects.firstNonNull(e.getMessage(), "the other head closed the connection"));
+      }
+    }
+
+    private boolean isNextHere() {
+      ByteBuffer here = input.bytes();
+      int rest = here.remaining() - InterlinkFrameHeader.HEADER_BYTES;
+      // An invalid length also yields true, so that it gets reported.
+      return rest >= 0 && rest >= here.getInt(here.position());
+    }
+
+    @Override
+    public boolean hasEnded() {
+      return ended;
+    }
+
+    @Override
+    public void failed(Throwable cause) {
+      fail(cause);
+    }
+
+    @Override
+    public void over() {
+      end("closed");
+      notifyDown();
+      down.countDown();
+    }
+  }
+
+  private void readOne() throws IOException {
+    if (!input.await(InterlinkFrameHeader.HEADER_BYTES)) {
+      throw new IOException("the other head closed the connection");
+    }
+    InterlinkFrameHeader frame = InterlinkFrameHeader.read(input.bytes());
+    input.require(frame.length());
+    ByteBuffer all = input.bytes();
+    ByteBuffer payload = all.slice(all.position(), frame.length()).order(ByteOrder.LITTLE_ENDIAN);
+    all.position(all.position() + frame.length());
+    take(frame, payload);
+  }
+
+  private void take(InterlinkFrameHeader frame, ByteBuffer payload) throws ProtocolViolation {
+    switch (frame.kind()) {
+      case PING -> {
+        lastReceivedPing = frame.id();
+        queue.answer(Kind.PONG, frame.id(), InterlinkSendQueue.NOTHING);
+      }
+      case PONG -> pings.answered(frame.id());
+      case GOODBYE -> end("the other head closed the connection");
+      case COMMAND, LOADED_COMMAND -> listener.received(this, frame.id(), payload);
+      case NOTICE -> {}
+      case PUSH -> {
+        boolean lent = put(payload);
+        if (frame.last()) {
+          queue.answer(
+              Kind.DONE, frame.id(), lent ? InterlinkSendQueue.NOTHING : InterlinkSendQueue.FAILED);
+        }
+      }
+      case PULL -> pulled(frame.id(), Region.read(payload), Region.read(payload));
+      case PULLED -> takePulled(frame, payload);
+      case DONE -> {
+        boolean good = payload.getInt() == 0;
+        PendingTransfer one = begun(frame.id());
+        if (one == null || (good && one.missing > 0)) {
+          throw new ProtocolViolation("received the completion of a transfer that has not ended");
+        }
+        boolean _ = remove(frame.id()) != null;
+        complete(one, good ? InterlinkRequestResult.SUCCESS : InterlinkRequestResult.ERROR);
+      }
+      case HELLO, READY, REFUSED ->
+          throw new ProtocolViolation(
+              frame.kind() + " was received after the handshake had completed");
+    }
+  }
+
+  /**
+   * Copies a piece to its destination. Returns false if the destination buffer is no longer lent.
+   */
+  private boolean put(ByteBuffer piece) throws ProtocolViolation {
+    Region to = Region.read(piece);
+    if (to.length() != piece.remaining()) {
+      throw new ProtocolViolation(
+          "received %d bytes, which does not match the length of %s"
+              .formatted(piece.remaining(), to));
+    }
+    return buffers.write(to, piece);
+  }
+
+  /** Handles the other head's request for data. */
+  private void pulled(long id, Region from, Region to) throws ProtocolViolation {
+    if (from.length() != to.length()) {
+      throw new ProtocolViolation(
+          "the lengths of the source %s and the destination %s differ".formatted(from, to));
+    }
+    if (!buffers.isReadable(from)) {
+      queue.answer(Kind.DONE, id, InterlinkSendQueue.FAILED);
+    } else if (!queue.send(Kind.PULLED, id, from, to, null)) {
+      throw new ProtocolViolation(
+          "the other head requested more transfers than it has buffers for");
+    }
+  }
+
+  private void takePulled(InterlinkFrameHeader frame, ByteBuffer payload) throws ProtocolViolation {
+    int length = payload.remaining() - Region.BYTES;
+    PendingTransfer one = begun(frame.id());
+    if (one == null || !put(payload)) {
+      throw new ProtocolViolation("received data that was not requested");
+    }
+    one.missing -= length;
+    if (frame.last()) {
+      if (one.missing != 0) {
+        throw new ProtocolViolation("a transfer ended %d bytes short".formatted(one.missing));
+      }
+      boolean _ = remove(frame.id()) != null;
+      complete(one, InterlinkRequestResult.SUCCESS);
+    }
+  }
+
+  @Override
+  public String toString() {
+    return "interlink to " + peer.name();
+  }
+}

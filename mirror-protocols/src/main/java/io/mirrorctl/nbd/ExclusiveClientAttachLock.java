@@ -1,0 +1,196 @@
+package io.mirrorctl.nbd;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Function;
+import java.util.function.Predicate;
+
+/**
+ * A lock that gives one attached client at a time access to an array, whichever node the client
+ * connects to. The lock also remembers the last client, because a client that reconnects after
+ * another client has written would rely on stale data.
+ *
+ * <p>Threading: one call at a time.
+ */
+public interface ExclusiveClientAttachLock {
+  /**
+   * The text included in every permanent refusal of a client. Hosts recognize such a refusal by
+   * this text.
+   */
+  String PERMANENT_REFUSAL = "detach it with --force, and attach it again";
+
+  /**
+   * A host that has an array attached.
+   *
+   * @param id unique for each attachment; all attachments of one host share the upper 64 bits
+   */
+  record Client(UUID id, String name) {
+
+    boolean isOnSameHostAs(Client other) {
+      return id.getMostSignificantBits() == other.id.getMostSignificantBits();
+    }
+  }
+
+  /**
+   * A record of the client that last held an array, and of whether that client may reconnect.
+   *
+   * <p>This record is stored as JSON, so a method named like a getter would add a key.
+   *
+   * @param number positive until the host has detached the array; changes each time a client is
+   *     admitted
+   */
+  record Claim(Client holder, long number) {
+    // Claims are stored as JSON, in which a public method named isX or getX would become a key.
+    private static final UUID NO_CLIENT_ID = new UUID(0, 0);
+
+    /** The claim of an array that no client is known to have held. */
+    public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
+
+    /**
+     * A placeholder claim for an array whose last holder is recorded elsewhere. With this claim, a
+     * reconnecting client may have missed the writes of other clients.
+     */
+    public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
+
+    boolean hasNoHolder() {
+      return holder.id().equals(NO_CLIENT_ID);
+    }
+
+    /** Returns whether the holder has released the array and will not reconnect. */
+    public boolean wasReleased() {
+      return number < 0;
+    }
+
+    /** Returns whether the holder still has the array attached. */
+    public boolean hasActiveHolder() {
+      return number > 0;
+    }
+
+    /** Returns the claim for a client that is being admitted now. */
+    public Claim next(Client client) {
+      return new Claim(client, Math.abs(number) + 1);
+    }
+
+    /** Returns a copy of this claim that records that the holder will not reconnect. */
+    public Claim detached() {
+      return new Claim(holder, -Math.abs(number));
+    }
+
+    /**
+     * Returns the reason why a client may not attach the array even though the holder is no longer
+     * connected, or empty if the client may attach it.
+     *
+     * @param returns whether the client has written before and relies on that data
+     * @param standing returns the reason why a claim still excludes other hosts, or empty if it
+     *     does not
+     */
+    public Optional<String> refusalReason(
+        Client client, boolean returns, Function<Claim, Optional<String>> standing) {
+      if (holder.id().equals(client.id())) {
+        return Optional.empty();
+      }
+      if (returns) {
+        return Optional.of(
+            hasNoHolder()
+                ? "the cluster does not know who had it attached, because the array or ZooKeeper's data was recreated. Unwritten data will be lost, so save open files elsewhere; then "
+                    + PERMANENT_REFUSAL
+                : "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
+                    .formatted(holder.name(), PERMANENT_REFUSAL));
+      }
+      return hasActiveHolder() && !holder.isOnSameHostAs(client)
+          ? standing.apply(this)
+          : Optional.empty();
+    }
+  }
+
+  /**
+   * Acquires the lock for a client.
+   *
+   * @param returns whether the client has written before and relies on that data
+   * @param patience how long to wait for another client to release the lock, or for that client's
+   *     node to die
+   * @param standing returns the reason why the claim of a disconnected host still excludes other
+   *     hosts, or empty if it does not
+   * @param wanted called repeatedly while another node waits for the lock, until the lock is
+   *     released; it may block its thread
+   * @return the reason why the client cannot have the lock, or empty if the client now holds it
+   */
+  Optional<String> acquire(
+      Client client,
+      boolean returns,
+      Duration patience,
+      Function<Claim, Optional<String>> standing,
+      Runnable wanted)
+      throws InterruptedException;
+
+  /**
+   * Releases the lock once the client has no more requests in flight on this node. Does not block.
+   *
+   * @param detached whether the client has detached the array and will not reconnect
+   */
+  void release(boolean detached);
+
+  /** Returns the claim of the last holder. May be called at any time. */
+  Claim last() throws IOException;
+
+  /**
+   * Returns a lock for a device that only this process uses. The lock forgets the last client when
+   * the process exits. A node that takes over the device later has no record of that client either,
+   * so the device must be detached first.
+   */
+  static ExclusiveClientAttachLock ofThisProcess() {
+    return ofThisProcess(Claim.NONE, _ -> true);
+  }
+
+  /**
+   * Returns a lock like {@link #ofThisProcess()}, except that the caller stores and supplies the
+   * last claim.
+   *
+   * @param before the most recent claim
+   * @param keep stores each new claim. The lock calls this function before it admits a client and
+   *     when a client detaches. If the function returns false, the claim was not stored, and the
+   *     lock admits only the previous client
+   */
+  static ExclusiveClientAttachLock ofThisProcess(Claim before, Predicate<Claim> keep) {
+    return new ExclusiveClientAttachLock() {
+      private volatile Claim last = before;
+
+      @Override
+      public Optional<String> acquire(
+          Client client,
+          boolean returns,
+          Duration patience,
+          Function<Claim, Optional<String>> standing,
+          Runnable wanted) {
+        // A claim without a holder does not exclude the client, because the lock may simply have
+        // forgotten the last holder.
+        Optional<String> obstacle =
+            last.hasNoHolder() ? Optional.empty() : last.refusalReason(client, returns, standing);
+        if (obstacle.isEmpty()) {
+          Claim next = last.next(client);
+          if (!keep.test(next) && !last.holder().id().equals(client.id())) {
+            return Optional.of(
+                "the node cannot record which host has the array attached; see the node's log");
+          }
+          last = next;
+        }
+        return obstacle;
+      }
+
+      @Override
+      public void release(boolean detached) {
+        if (detached) {
+          last = last.detached();
+          boolean _ = keep.test(last);
+        }
+      }
+
+      @Override
+      public Claim last() {
+        return last;
+      }
+    };
+  }
+}

@@ -1,0 +1,304 @@
+package io.mirrorctl.nbd;
+
+/**
+ * The constants of the NBD protocol, under the protocol's own names (without the prefix {@code
+ * NBD_}).
+ *
+ * <p>Source: doc/proto.md of the NBD reference implementation; extended headers are described in
+ * its branch extension-ext-header. All integers on the wire are big-endian, and lengths and offsets
+ * are in bytes.
+ */
+public final class NbdProtocolConstants {
+  private NbdProtocolConstants() {}
+
+  /** The port IANA registered for NBD. */
+  public static final int PORT = 10809;
+
+  /** The maximum length of a string on the wire (export name, context name or error text). */
+  public static final int MAX_STRING = 4096;
+
+  /**
+   * The largest request payload that every server accepts and every client may send, unless block
+   * sizes were negotiated.
+   */
+  public static final int DEFAULT_MAX_PAYLOAD = 32 << 20;
+
+  // ---- magic numbers -----------------------------------------------------------------------
+
+  /** First word from a server: "NBDMAGIC". */
+  public static final long INIT_MAGIC = 0x4e42444d41474943L;
+
+  /** Second word from a newstyle server, and the start of each option: "IHAVEOPT". */
+  public static final long OPTION_MAGIC = 0x49484156454F5054L;
+
+  /** Second word from an oldstyle server. */
+  public static final long OLDSTYLE_MAGIC = 0x00420281861253L;
+
+  public static final long OPTION_REPLY_MAGIC = 0x0003e889045565a9L;
+  public static final int REQUEST_MAGIC = 0x25609513;
+  public static final int EXTENDED_REQUEST_MAGIC = 0x21e41c71;
+  public static final int SIMPLE_REPLY_MAGIC = 0x67446698;
+  public static final int STRUCTURED_REPLY_MAGIC = 0x668e33ef;
+  public static final int EXTENDED_REPLY_MAGIC = 0x6e8a278c;
+
+  // ---- sizes of fixed parts ----------------------------------------------------------------
+
+  /** The size of an option header in bytes: magic 8, option 4, length 4. */
+  public static final int OPTION_HEADER_BYTES = 16;
+
+  /** The size of an option reply header in bytes: magic 8, option 4, type 4, length 4. */
+  public static final int OPTION_REPLY_HEADER_BYTES = 20;
+
+  /**
+   * The size of a request header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8, length 4.
+   */
+  public static final int REQUEST_BYTES = 28;
+
+  /** The size of an extended request header, whose length field has 8 bytes instead of 4. */
+  public static final int EXTENDED_REQUEST_BYTES = 32;
+
+  /** The size of a simple reply header in bytes: magic 4, error 4, cookie 8. */
+  public static final int SIMPLE_REPLY_BYTES = 16;
+
+  /**
+   * The size of a structured reply header in bytes: magic 4, flags 2, type 2, cookie 8, length 4.
+   */
+  public static final int STRUCTURED_REPLY_BYTES = 20;
+
+  /**
+   * The size of an extended reply header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8,
+   * length 8.
+   */
+  public static final int EXTENDED_REPLY_BYTES = 32;
+
+  /**
+   * The number of reserved zero bytes that follow the reply to {@link #OPT_EXPORT_NAME} unless
+   * NO_ZEROES was negotiated.
+   */
+  public static final int EXPORT_NAME_PADDING = 124;
+
+  // ---- handshake flags (16 bits, server) and client flags (32 bits) ------------------------
+
+  public static final int FLAG_FIXED_NEWSTYLE = 1;
+  public static final int FLAG_NO_ZEROES = 1 << 1;
+  public static final int FLAG_C_FIXED_NEWSTYLE = 1;
+  public static final int FLAG_C_NO_ZEROES = 1 << 1;
+
+  // ---- transmission flags (16 bits) --------------------------------------------------------
+
+  public static final int FLAG_HAS_FLAGS = 1;
+  public static final int FLAG_READ_ONLY = 1 << 1;
+  public static final int FLAG_SEND_FLUSH = 1 << 2;
+  public static final int FLAG_SEND_FUA = 1 << 3;
+  public static final int FLAG_SEND_TRIM = 1 << 5;
+  public static final int FLAG_SEND_WRITE_ZEROES = 1 << 6;
+  public static final int FLAG_SEND_DF = 1 << 7;
+  public static final int FLAG_CAN_MULTI_CONN = 1 << 8;
+  public static final int FLAG_SEND_CACHE = 1 << 10;
+  public static final int FLAG_SEND_FAST_ZERO = 1 << 11;
+
+  // ---- options -----------------------------------------------------------------------------
+
+  public static final int OPT_EXPORT_NAME = 1;
+  public static final int OPT_ABORT = 2;
+  public static final int OPT_LIST = 3;
+  public static final int OPT_PEEK_EXPORT = 4;
+  public static final int OPT_STARTTLS = 5;
+  public static final int OPT_INFO = 6;
+  public static final int OPT_GO = 7;
+  public static final int OPT_STRUCTURED_REPLY = 8;
+  public static final int OPT_LIST_META_CONTEXT = 9;
+  public static final int OPT_SET_META_CONTEXT = 10;
+  public static final int OPT_EXTENDED_HEADERS = 11;
+
+  /**
+   * A private option that states the client's identity. The option data is a {@link NodeIdentity}.
+   * A server that supports the option replies with {@link #REP_STORAGE} and an acknowledgement.
+   *
+   * <p>All private options are numbered above the options that the NBD protocol assigns.
+   */
+  public static final int OPT_IDENTIFY = 0x4d52_0001;
+
+  /**
+   * A private option that makes the server reject the listed {@link NodeIdentity nodes} from now
+   * on. Valid only after {@link #OPT_IDENTIFY}.
+   */
+  public static final int OPT_FENCE = 0x4d52_0002;
+
+  /**
+   * A private option with which a client that is not a cluster node requests access. The data is a
+   * {@link DiskClientIdentity.Single}: a unique client ID of 16 bytes, a 32-bit access mode, and
+   * the client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer
+   * that has been connected before.
+   */
+  public static final int OPT_CLAIM = 0x4d52_0003;
+
+  /**
+   * A private option with which a client asks a node for an array, to the exclusion of all other
+   * clients that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is
+   * always a writer.
+   */
+  public static final int OPT_ATTACH = 0x4d52_0004;
+
+  /**
+   * A private option that assigns the connection to a {@link SessionId session} of the client's
+   * device and ends the earlier sessions of that device. Valid only after {@link #OPT_IDENTIFY} or
+   * {@link #OPT_CLAIM}.
+   */
+  public static final int OPT_SESSION = 0x4d52_0005;
+
+  /**
+   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and
+   * the earlier sessions of the same device. The server acknowledges the option once the disk has
+   * completed the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
+   */
+  public static final int OPT_CUT = 0x4d52_0006;
+
+  /**
+   * A private option that asks whether an export would survive a restart of its server. The data is
+   * the length of the export's name, followed by the name. If the export would not survive, the
+   * server sends {@link #REP_PATH_FAULT} before its acknowledgement.
+   */
+  public static final int OPT_CHECK_PATH = 0x4d52_0007;
+
+  /**
+   * A private option that polls a disk server for a planned shutdown. The data is the client's vote
+   * in 32 bits, as defined by {@link ShutdownVoteCodec}. The server replies with {@link
+   * #REP_ERR_SHUTDOWN} as soon as it wants to exit, and otherwise with an acknowledgement after two
+   * seconds.
+   */
+  public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
+
+  /**
+   * A private option that requests a report on a disk server's host. The data is the same as for
+   * {@link #OPT_CHECK_PATH}. The disk server replies with {@link #REP_HOST_REPORT} and an
+   * acknowledgement.
+   */
+  public static final int OPT_HOST_REPORT = 0x4d52_0010;
+
+  // ---- option replies ----------------------------------------------------------------------
+
+  public static final int REP_ACK = 1;
+  public static final int REP_SERVER = 2;
+  public static final int REP_INFO = 3;
+  public static final int REP_META_CONTEXT = 4;
+
+  /**
+   * A private reply that contains a storage ID of 16 bytes. The ID stays the same as long as no
+   * written data has been lost.
+   */
+  public static final int REP_STORAGE = 0x4d52_0001;
+
+  /** A private reply to {@link #OPT_CHECK_PATH}: a human-readable explanation in UTF-8. */
+  public static final int REP_PATH_FAULT = 0x4d52_0002;
+
+  /** A private reply to {@link #OPT_HOST_REPORT}: the report in UTF-8. */
+  public static final int REP_HOST_REPORT = 0x4d52_0010;
+
+  /** Set in every reply type that is an error. */
+  public static final int REP_FLAG_ERROR = 1 << 31;
+
+  public static final int REP_ERR_UNSUP = REP_FLAG_ERROR | 1;
+  public static final int REP_ERR_POLICY = REP_FLAG_ERROR | 2;
+  public static final int REP_ERR_INVALID = REP_FLAG_ERROR | 3;
+  public static final int REP_ERR_PLATFORM = REP_FLAG_ERROR | 4;
+  public static final int REP_ERR_TLS_REQD = REP_FLAG_ERROR | 5;
+  public static final int REP_ERR_UNKNOWN = REP_FLAG_ERROR | 6;
+  public static final int REP_ERR_SHUTDOWN = REP_FLAG_ERROR | 7;
+  public static final int REP_ERR_BLOCK_SIZE_REQD = REP_FLAG_ERROR | 8;
+  public static final int REP_ERR_TOO_BIG = REP_FLAG_ERROR | 9;
+  public static final int REP_ERR_EXT_HEADER_REQD = REP_FLAG_ERROR | 10;
+
+  // ---- information types of OPT_INFO and OPT_GO --------------------------------------------
+
+  /** The export's size (8 bytes) and transmission flags (2 bytes). */
+  public static final int INFO_EXPORT = 0;
+
+  public static final int INFO_NAME = 1;
+  public static final int INFO_DESCRIPTION = 2;
+
+  /** The minimum, preferred and maximum block sizes (4 bytes each). */
+  public static final int INFO_BLOCK_SIZE = 3;
+
+  // ---- metadata contexts -------------------------------------------------------------------
+
+  public static final String CONTEXT_BASE_ALLOCATION = "base:allocation";
+  public static final int STATE_HOLE = 1;
+  public static final int STATE_ZERO = 1 << 1;
+
+  // ---- commands ----------------------------------------------------------------------------
+
+  public static final int CMD_READ = 0;
+  public static final int CMD_WRITE = 1;
+  public static final int CMD_DISC = 2;
+  public static final int CMD_FLUSH = 3;
+  public static final int CMD_TRIM = 4;
+  public static final int CMD_CACHE = 5;
+  public static final int CMD_WRITE_ZEROES = 6;
+  public static final int CMD_BLOCK_STATUS = 7;
+
+  // ---- command flags (16 bits) -------------------------------------------------------------
+
+  public static final int CMD_FLAG_FUA = 1;
+  public static final int CMD_FLAG_NO_HOLE = 1 << 1;
+  public static final int CMD_FLAG_DF = 1 << 2;
+  public static final int CMD_FLAG_REQ_ONE = 1 << 3;
+  public static final int CMD_FLAG_FAST_ZERO = 1 << 4;
+  public static final int CMD_FLAG_PAYLOAD_LEN = 1 << 5;
+
+  // ---- structured replies ------------------------------------------------------------------
+
+  public static final int REPLY_FLAG_DONE = 1;
+
+  public static final int REPLY_TYPE_NONE = 0;
+
+  /** A data chunk: the offset (8 bytes), followed by the data. */
+  public static final int REPLY_TYPE_OFFSET_DATA = 1;
+
+  /** A hole chunk: the offset (8 bytes) and the length of the hole (4 bytes). */
+  public static final int REPLY_TYPE_OFFSET_HOLE = 2;
+
+  /**
+   * A block status chunk: the context ID (4 bytes), followed by pairs of length and status flags (4
+   * bytes each).
+   */
+  public static final int REPLY_TYPE_BLOCK_STATUS = 5;
+
+  /**
+   * An extended block status chunk: the context ID and the number of pairs (4 bytes each), followed
+   * by pairs of length and status flags (8 bytes each).
+   */
+  public static final int REPLY_TYPE_BLOCK_STATUS_EXT = 6;
+
+  /** Set in every chunk type that is an error. */
+  public static final int REPLY_TYPE_FLAG_ERROR = 1 << 15;
+
+  /**
+   * An error chunk: the error number (4 bytes), the length of the message (2 bytes) and the
+   * message.
+   */
+  public static final int REPLY_TYPE_ERROR = REPLY_TYPE_FLAG_ERROR | 1;
+
+  /**
+   * An error chunk with an offset: the fields of {@link #REPLY_TYPE_ERROR}, followed by the offset
+   * (8 bytes).
+   */
+  public static final int REPLY_TYPE_ERROR_OFFSET = REPLY_TYPE_FLAG_ERROR | 2;
+
+  // ---- error numbers -----------------------------------------------------------------------
+
+  public static final int EPERM = 1;
+  public static final int EIO = 5;
+  public static final int ENOMEM = 12;
+  public static final int EINVAL = 22;
+  public static final int ENOSPC = 28;
+  public static final int EOVERFLOW = 75;
+  public static final int ENOTSUP = 95;
+  public static final int ESHUTDOWN = 108;
+
+  /**
+   * A private cookie for {@link #CMD_DISC}, which indicates that the host has detached the array
+   * and will not reconnect. The value spells MRDETACH in ASCII.
+   */
+  public static final long DETACH_COOKIE = 0x4d52_4445_5441_4348L;
+}

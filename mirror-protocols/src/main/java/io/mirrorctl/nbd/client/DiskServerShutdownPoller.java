@@ -1,0 +1,100 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.ShutdownListener;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.FutureTask;
+
+/**
+ * Polls a disk server for the announcement of its shutdown. An NBD server cannot send unsolicited
+ * messages, so the poller keeps a separate connection in the handshake phase.
+ *
+ * <p>Threading: any thread. Polling occupies one I/O thread.
+ */
+final class DiskServerShutdownPoller {
+  private static final System.Logger LOG =
+      System.getLogger(DiskServerShutdownPoller.class.getName());
+  private static final long RETRY_MILLIS = 250;
+  private static final long VOTE_MILLIS = 50;
+
+  private final ClientSession.Setup setup;
+  private final ReconnectingServerLink link;
+  private final ShutdownListener listener;
+  private final CountDownLatch closed = new CountDownLatch(1);
+  private final FutureTask<Void> task = new FutureTask<>(this::run, null);
+
+  /**
+   * The link's reconnect count when the server last rejected shutdown polling as unsupported.
+   * Upgrading the server causes a reconnect, after which polling is tried again.
+   */
+  private long unsupportedAt = -1;
+
+  DiskServerShutdownPoller(
+      ClientSession.Setup setup, ReconnectingServerLink link, ShutdownListener listener) {
+    this.setup = setup;
+    this.link = link;
+    this.listener = listener;
+  }
+
+  void start() {
+    setup.env().ioWhenPossible(task);
+  }
+
+  void close() {
+    closed.countDown();
+    task.cancel(true);
+  }
+
+  private void run() {
+    do {
+      NbdStatus status = link.status();
+      if (status.connection() == NbdStatus.Connection.CLOSED) {
+        return;
+      }
+      if (status.connection() == NbdStatus.Connection.CONNECTED
+          && status.reconnects() != unsupportedAt) {
+        connect(status.reconnects());
+      }
+    } while (isOpenAfter(RETRY_MILLIS));
+  }
+
+  private void connect(long reconnects) {
+    try {
+      ClientSocket.call(setup.uri().address(), setup.connectDeadline(), this::poll);
+    } catch (IOException e) {
+      if (DeviceException.kindOf(e) == IoFailure.NOT_SUPPORTED) {
+        unsupportedAt = reconnects;
+      }
+      LOG.log(
+          Level.DEBUG,
+          "{0}: cannot poll for a shutdown: {1}",
+          setup.uri(),
+          ServerOutageState.describe(e));
+    } catch (RuntimeException | OutOfMemoryError e) {
+      LOG.log(
+          Level.WARNING, setup.uri() + ": polling for a shutdown failed and will be retried", e);
+    } finally {
+      listener.ended();
+    }
+  }
+
+  private void poll(ClientSocket socket) throws IOException {
+    ClientHandshake server = setup.greet(socket, setup.connectDeadline());
+    Vote vote = Vote.IN_USE;
+    do {
+      if (server.pollShutdown(vote, setup.connectDeadline())) {
+        vote = listener.announced();
+      }
+    } while (isOpenAfter(VOTE_MILLIS));
+  }
+
+  private boolean isOpenAfter(long millis) {
+    return !Uninterruptibles.awaitUninterruptibly(closed, Duration.ofMillis(millis));
+  }
+}

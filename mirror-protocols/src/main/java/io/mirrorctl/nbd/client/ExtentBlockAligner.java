@@ -1,0 +1,77 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Rounds extents to whole blocks, for servers that report extents at a finer granularity than the
+ * device's block size.
+ *
+ * <p>A block that spans several extents is a hole, or zero, only if all of those extents are.
+ */
+final class ExtentBlockAligner {
+  private final int block;
+  private final List<Extent> rounded = new ArrayList<>();
+
+  /**
+   * The number of bytes collected so far for the current partial block. {@code pendingHole} and
+   * {@code pendingZero} are true only if they apply to all of these bytes.
+   */
+  private int pending;
+
+  private boolean pendingHole;
+  private boolean pendingZero;
+
+  private ExtentBlockAligner(int block) {
+    this.block = block;
+  }
+
+  /**
+   * Returns the extents rounded to whole blocks. A partially covered last block is omitted, unless
+   * it is the only block, in which case it is reported as data.
+   */
+  static List<Extent> toBlocks(List<Extent> extents, int block) {
+    var rounding = new ExtentBlockAligner(block);
+    extents.forEach(rounding::take);
+    return rounding.rounded.isEmpty()
+        ? List.of(new Extent(block, false, false))
+        : List.copyOf(rounding.rounded);
+  }
+
+  private void take(Extent extent) {
+    long left = extent.length();
+    if (pending > 0) {
+      int filling = (int) Math.min(block - pending, left);
+      pending += filling;
+      left -= filling;
+      pendingHole &= extent.hole();
+      pendingZero &= extent.zero();
+      if (pending == block) {
+        add(new Extent(block, pendingHole, pendingZero));
+        pending = 0;
+      }
+    }
+    long whole = left - left % block;
+    if (whole > 0) {
+      add(new Extent(whole, extent.hole(), extent.zero()));
+    }
+    if (left > whole) {
+      pending = (int) (left - whole);
+      pendingHole = extent.hole();
+      pendingZero = extent.zero();
+    }
+  }
+
+  private void add(Extent extent) {
+    int last = rounded.size() - 1;
+    if (last >= 0
+        && rounded.get(last).hole() == extent.hole()
+        && rounded.get(last).zero() == extent.zero()) {
+      long length = rounded.get(last).length() + extent.length();
+      rounded.set(last, new Extent(length, extent.hole(), extent.zero()));
+    } else {
+      rounded.add(extent);
+    }
+  }
+}

@@ -1,0 +1,473 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoCompletionGroup;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.EOFException;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.channels.SelectionKey;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+
+/**
+ * A negotiated NBD connection that carries many concurrent requests.
+ *
+ * <p>Threading: a request is sent by the thread that submits it. If another thread is already
+ * sending, that thread sends the request too. Replies are read by the thread that calls {@link
+ * #run}. A single request therefore costs one hand-off between threads, and concurrent requests
+ * share system calls. The socket never blocks; the reader thread sends any data that the socket
+ * does not accept immediately.
+ *
+ * <p>Locks: {@code sendLock} is held while writing to the socket, and is acquired before the lock
+ * of {@link PendingRequestTracker}. Neither lock is held across a blocking operation.
+ *
+ * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
+ * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
+ * #orphans}.
+ */
+final class NbdClientConnection implements ReplyReader.Requests {
+  private static final int RECEIVE_BYTES = 256 << 10;
+
+  /**
+   * The number of send rounds after which a submitting thread leaves the rest to the reader thread.
+   */
+  private static final int CALLER_ROUNDS = 16;
+
+  /**
+   * The number of read or send rounds after which the reader thread attends to its other duties.
+   */
+  private static final int READER_ROUNDS = 64;
+
+  private final ClientSocket socket;
+  private final Optional<HostLivenessMonitor> host;
+  private final UnflushedWrites unflushed;
+  private volatile Duration requestTimeout;
+  private final Env env;
+  private final String name;
+  private final Consumer<NbdClientConnection> whenEnded;
+  private final ReplyReader replies;
+  private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
+
+  private final ReentrantLock sendLock = new ReentrantLock();
+
+  /**
+   * The outgoing request stream. Guarded by {@code sendLock}, except for querying which request is
+   * being sent.
+   */
+  private final RequestBatchWriter stream = new RequestBatchWriter();
+
+  private final PendingRequestTracker requests;
+
+  /** The requests that each pending batch will submit. */
+  private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
+
+  /** Whether the socket's send buffer is full, in which case the reader thread resumes sending. */
+  private volatile boolean blocked;
+
+  /** The reason why the connection must end, or null if there is none. */
+  private final AtomicReference<IOException> reason = new AtomicReference<>();
+
+  private volatile boolean answeredAny;
+
+  /** The cookie to send with the disconnect request. */
+  private volatile long disconnectCookie;
+
+  /** The time at which the reader thread last checked for overdue replies. */
+  private long checkedNanos;
+
+  /** Whether any data has arrived since the last timeout check. */
+  private boolean receivedSinceCheck;
+
+  /** The time of the last timeout check at which new data had arrived. */
+  private long lastReceivedNanos;
+
+  /** See {@link #timeLeft}. */
+  private volatile Duration timeLeft = Duration.ZERO;
+
+  private List<NbdRequest> orphans = List.of();
+
+  /**
+   * Creates a connection on a negotiated socket.
+   *
+   * @param whenEnded called once by the reader thread, as its last action
+   */
+  NbdClientConnection(
+      ClientSocket socket,
+      NegotiatedExport export,
+      ClientSession.Setup setup,
+      Consumer<NbdClientConnection> whenEnded) {
+    this.socket = socket;
+    this.host =
+        export.toleratesResets() ? Optional.of(new HostLivenessMonitor(socket)) : Optional.empty();
+    this.unflushed = setup.unflushed();
+    this.requestTimeout = setup.config().requestTimeout();
+    this.env = setup.env();
+    this.name = setup.uri().toString();
+    this.whenEnded = whenEnded;
+    this.replies = new ReplyReader(export, this);
+    this.requests = new PendingRequestTracker(env.ticker(), socket::wakeup);
+    this.lastReceivedNanos = env.ticker().read();
+  }
+
+  // ---- for the owner -----------------------------------------------------------------------
+
+  /** Changes the request timeout, also for requests in flight. */
+  void setRequestTimeout(Duration limit) {
+    requestTimeout = limit;
+  }
+
+  /**
+   * Takes ownership of a request. The connection either completes the request or leaves it among
+   * the {@link #orphans}.
+   *
+   * @return false if this connection no longer accepts requests, in which case nothing was done
+   */
+  boolean submit(NbdRequest request) {
+    if (!requests.add(request)) {
+      return false;
+    }
+    send(CALLER_ROUNDS);
+    return true;
+  }
+
+  /**
+   * Like {@link #submit(NbdRequest)}, but sends the request together with the others in the batch
+   * when the batch is submitted.
+   *
+   * @param otherwise receives the request if this connection has ended by the time the batch is
+   *     submitted
+   */
+  boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
+    if (!requests.announce()) {
+      return false;
+    }
+    SubmitHook hook = hooks.get(with); // Only one thread at a time uses a batch.
+    if (hook == null) {
+      hook = new SubmitHook(with, otherwise);
+      hooks.put(with, hook);
+      with.onSubmit(hook);
+    }
+    hook.all.add(request);
+    return true;
+  }
+
+  private final class SubmitHook implements Runnable {
+    private final Batch batch;
+    private final Consumer<NbdRequest> otherwise;
+    private final List<NbdRequest> all = new ArrayList<>();
+
+    private SubmitHook(Batch batch, Consumer<NbdRequest> otherwise) {
+      this.batch = batch;
+      this.otherwise = otherwise;
+    }
+
+    @Override
+    public void run() {
+      hooks.remove(batch);
+      if (requests.addAnnounced(all)) {
+        send(CALLER_ROUNDS);
+      } else {
+        all.forEach(otherwise);
+      }
+    }
+  }
+
+  /** Returns the number of unanswered requests. */
+  int load() {
+    return requests.size();
+  }
+
+  /**
+   * Stops accepting requests, and disconnects cleanly once the pending requests have been answered.
+   *
+   * @param cookie the cookie to send with the disconnect request
+   */
+  void finish(long cookie) {
+    disconnectCookie = cookie;
+    requests.finish();
+    socket.wakeup();
+  }
+
+  /**
+   * Ends the connection as soon as possible, and records the reason unless one is already recorded.
+   * Requests submitted from now on are not sent.
+   */
+  void abort(IOException why) {
+    reason.compareAndSet(null, why);
+    requests.end();
+    socket.wakeup();
+  }
+
+  /** Returns the reason why the connection ended, or null if it was closed cleanly. */
+  IOException reason() {
+    return reason.get();
+  }
+
+  /** Returns whether the server has replied to at least one request. */
+  boolean answeredAny() {
+    return answeredAny;
+  }
+
+  /**
+   * Returns the remainder of the request timeout, if the connection ended while the server's host
+   * was unresponsive.
+   */
+  Duration timeLeft() {
+    return timeLeft;
+  }
+
+  /** Returns the unanswered requests, oldest first, once the connection has ended. */
+  List<NbdRequest> orphans() {
+    return orphans;
+  }
+
+  // ---- sending -----------------------------------------------------------------------------
+
+  private void send(int rounds) {
+    // A thread that cannot acquire the lock may return, because the holder checks for unsent
+    // requests after unlocking.
+    while (!blocked && reason.get() == null && requests.anyToSend() && sendLock.tryLock()) {
+      try {
+        if (!blocked) {
+          sendLocked(rounds);
+        }
+      } finally {
+        sendLock.unlock();
+      }
+      requests.completeForbidden();
+    }
+  }
+
+  @GuardedBy("sendLock")
+  private void sendLocked(int rounds) {
+    try {
+      if (stream.send(socket, () -> requests.next(stream, unflushed), rounds)
+          != RequestBatchWriter.Result.ALL_SENT) {
+        blocked = true;
+        socket.wantWrite(true);
+      }
+    } catch (IOException e) {
+      abort(e);
+    } catch (RuntimeException | Error e) {
+      abort(new IOException("sending failed unexpectedly: " + e, e));
+    }
+  }
+
+  private void resumeSending() throws IOException {
+    sendLock.lock();
+    try {
+      blocked = false;
+      socket.wantWrite(false);
+      sendLocked(READER_ROUNDS);
+    } finally {
+      sendLock.unlock();
+    }
+    requests.completeForbidden();
+  }
+
+  // ---- the reader thread -------------------------------------------------------------------
+
+  /** Serves the connection until it ends. */
+  void run() {
+    Thread thread = Thread.currentThread();
+    String idleName = thread.getName();
+    thread.setName("nbd-reader " + name);
+    try {
+      serve();
+    } catch (IOException e) {
+      abort(e);
+    } catch (RuntimeException | Error e) {
+      abort(new IOException("reading failed unexpectedly: " + e, e));
+    } finally {
+      try {
+        end();
+      } finally {
+        thread.setName(idleName);
+        whenEnded.accept(this);
+      }
+    }
+  }
+
+  private void serve() throws IOException {
+    // Bytes of the first replies may have arrived with the end of the TLS handshake.
+    boolean more = socket.mayHaveBufferedInput();
+    boolean quiet = false;
+    while (reason.get() == null) {
+      int ready = more ? socket.poll() : socket.await(selectTimeoutMillis(quiet));
+      // No code should interrupt this thread. Clear the flag, because the selector would otherwise
+      // stop blocking.
+      var _ = Thread.interrupted();
+      if ((ready & SelectionKey.OP_WRITE) != 0) {
+        resumeSending();
+      }
+      if (more || ready != 0) {
+        more = receive();
+        send(READER_ROUNDS);
+      }
+      quiet = ready == 0;
+      checkTimeouts();
+      if (requests.finished()) {
+        return;
+      }
+    }
+  }
+
+  /** Returns how long to wait for the socket in milliseconds, or zero to wait until it is ready. */
+  private long selectTimeoutMillis(boolean quiet) {
+    return quiet && requests.readerMaySleep() ? 0 : tickMillis();
+  }
+
+  /** Returns the interval between checks for overdue replies. */
+  private long tickMillis() {
+    return Math.clamp(requestTimeout.toMillis() / 8, 1, host.isPresent() ? 250 : 1000);
+  }
+
+  /** Reads the available data, and returns whether more may be available. */
+  private boolean receive() throws IOException {
+    for (int round = 0; round < READER_ROUNDS; round++) {
+      ByteBuffer direct = replies.directSink();
+      ByteBuffer into = direct == null ? received : direct;
+      int n = socket.read(into);
+      if (n < 0) {
+        throw new EOFException("the server closed the connection");
+      }
+      if (n == 0) {
+        return false;
+      }
+      receivedSinceCheck = true;
+      boolean drained = into.hasRemaining() && !socket.mayHaveBufferedInput();
+      IoCompletionGroup.of(() -> take(direct));
+      if (drained || reason.get() != null) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private void take(ByteBuffer direct) {
+    try {
+      if (direct != null) {
+        replies.filled();
+        return;
+      }
+      received.flip();
+      replies.consume(received);
+      received.compact();
+    } catch (IOException e) {
+      abort(e);
+    }
+  }
+
+  @Override
+  public NbdRequest waiting(long cookie) throws ProtocolViolation {
+    return requests.waiting(cookie);
+  }
+
+  @Override
+  public void answered(long cookie, NbdRequest request) throws IOException {
+    checkFullySent(request);
+    answeredAny = true;
+    boolean over = request.answered(unflushed);
+    requests.answered(cookie, request, over);
+    if (over) {
+      request.complete();
+    }
+  }
+
+  /**
+   * Rejects a reply to a request that is still being sent, because the caller may reuse the buffer
+   * as soon as the request completes.
+   */
+  private void checkFullySent(NbdRequest request) throws ProtocolViolation {
+    if (stream.sending() != request) {
+      return;
+    }
+    // Another thread may have just finished sending the request without having recorded that yet.
+    sendLock.lock();
+    try {
+      if (stream.sending() == request) {
+        throw new ProtocolViolation("a reply to a " + request + " that has not been fully sent");
+      }
+    } finally {
+      sendLock.unlock();
+    }
+  }
+
+  private void checkTimeouts() throws DeviceException {
+    long now = env.ticker().read();
+    if (now - checkedNanos < tickMillis() * 1_000_000) {
+      return;
+    }
+    checkedNanos = now;
+    if (receivedSinceCheck) {
+      receivedSinceCheck = false;
+      lastReceivedNanos = now;
+    }
+    long waiting = now - requests.oldestNanos(now);
+    long silent = Math.min(waiting, now - lastReceivedNanos);
+    if (host.isPresent()) {
+      boolean isGone = host.get().isUnreachable(silent);
+      long left = host.get().isProbing() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
+      // Record the remaining time now, because the kernel may close the connection.
+      timeLeft = Duration.ofNanos(left);
+      if (isGone) {
+        throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not respond");
+      }
+    }
+    if (waiting > requestTimeout.toNanos()) {
+      throw new DeviceException(
+          IoFailure.TIMEOUT,
+          "the server has not answered a request for %d ms".formatted(requestTimeout.toMillis()));
+    }
+  }
+
+  private void end() {
+    requests.end();
+    try {
+      closeSocket();
+    } finally {
+      // A submitting thread may still be writing to the socket. That write returns immediately, and
+      // no new write starts.
+      sendLock.lock();
+      try {
+        orphans = requests.removeAll();
+      } finally {
+        sendLock.unlock();
+      }
+    }
+  }
+
+  private void closeSocket() {
+    IOException why = reason.get();
+    boolean shutdown = why instanceof DeviceException e && e.failure() == IoFailure.GONE;
+    if (why == null || shutdown) {
+      disconnect();
+      socket.close();
+    } else {
+      socket.abort();
+    }
+  }
+
+  private void disconnect() {
+    sendLock.lock();
+    try {
+      stream.disconnect(socket, disconnectCookie);
+    } catch (IOException e) {
+      // The disconnect request is only a courtesy to the server.
+    } finally {
+      sendLock.unlock();
+    }
+  }
+}

@@ -1,0 +1,73 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+
+/**
+ * A check that asks a disk server whether the server would find its disk again after a restart. NBD
+ * allows options only during the handshake, so each query needs its own connection. The result is
+ * cached for a few seconds.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class ServerDiskPathStabilityCheck {
+  private static final Duration MAX_AGE = Duration.ofSeconds(5);
+
+  private final ClientSession.Setup setup;
+  private final ReconnectingServerLink link;
+  private Optional<String> fault = Optional.empty();
+  private volatile String hostReport = "";
+  private Deadline expiry;
+
+  /**
+   * The link's reconnect count when the server last rejected the path check as unsupported.
+   * Upgrading the server causes a reconnect, after which the check is tried again.
+   */
+  private long unsupportedAt = -1;
+
+  ServerDiskPathStabilityCheck(ClientSession.Setup setup, ReconnectingServerLink link) {
+    this.setup = setup;
+    this.link = link;
+    this.expiry = setup.in(Duration.ZERO);
+  }
+
+  /**
+   * Returns the last known problem with the server's path to its disk, if any. NBD servers that are
+   * not mirrorctl disk servers are never queried.
+   */
+  synchronized Optional<String> check() throws IOException {
+    NbdStatus status = link.status();
+    if (link.export().endsSessions()
+        && status.connection() == NbdStatus.Connection.CONNECTED
+        && status.reconnects() != unsupportedAt
+        && expiry.over()) {
+      expiry = setup.in(MAX_AGE);
+      Deadline deadline = setup.connectDeadline();
+      try {
+        ClientSocket.call(
+            setup.uri().address(),
+            deadline,
+            socket -> {
+              ClientHandshake handshake = setup.greet(socket, deadline);
+              hostReport = handshake.hostReport();
+              fault = handshake.checkPath();
+            });
+      } catch (DeviceException e) {
+        if (e.failure() != IoFailure.NOT_SUPPORTED) {
+          throw e;
+        }
+        unsupportedAt = status.reconnects();
+        fault = Optional.empty();
+      }
+    }
+    return fault.map(text -> "on its disk server, " + text);
+  }
+
+  /** Returns the report about its host that the disk server sent during the last check. */
+  String hostReport() {
+    return hostReport;
+  }
+}

@@ -1,0 +1,46 @@
+package io.mirrorctl.nbd.server;
+
+import java.time.Duration;
+
+/**
+ * A lock that decides whether the clients of an export may write. An export needs this lock if
+ * another user of its device may require exclusive write access.
+ *
+ * <p>Threading: thread-safe.
+ */
+public interface ExportWriteAccessLock {
+  /** A lock that allows every client to write. */
+  ExportWriteAccessLock OPEN =
+      new ExportWriteAccessLock() {
+        @Override
+        public Answer enter(Duration patience) {
+          return Answer.YES;
+        }
+
+        @Override
+        public void leave() {}
+      };
+
+  /** The access that a client is granted. */
+  enum Answer {
+    /** The client may write until it disconnects. */
+    YES,
+    /** The client may only read. */
+    NO,
+    /** The lock cannot currently determine whether the client may write. */
+    UNKNOWN
+  }
+
+  /**
+   * Requests write access for a new client.
+   *
+   * @param patience how long to wait for an answer
+   */
+  Answer enter(Duration patience) throws InterruptedException;
+
+  /**
+   * Releases the lock for a client that was granted write access, after it has disconnected and its
+   * requests have completed. Does not block.
+   */
+  void leave();
+}

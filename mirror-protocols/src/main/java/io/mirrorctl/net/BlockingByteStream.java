@@ -1,0 +1,83 @@
+package io.mirrorctl.net;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A blocking byte stream to a peer. The stream is unencrypted unless it is a {@link TlsStream}.
+ *
+ * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any
+ * time. An abort never blocks, and makes a read or write in progress throw an exception.
+ */
+public class BlockingByteStream {
+  private final @Nullable PeerSocket line;
+
+  /** Creates a transport for simulations, which override the read and write methods. */
+  protected BlockingByteStream() {
+    this(null);
+  }
+
+  BlockingByteStream(@Nullable PeerSocket line) {
+    this.line = line;
+  }
+
+  public static BlockingByteStream plain(PeerSocket line) {
+    return new BlockingByteStream(line);
+  }
+
+  public PeerSocket line() {
+    return line;
+  }
+
+  public boolean isTls() {
+    return false;
+  }
+
+  /** Reads at least one byte. Returns -1 at the end of the stream. */
+  public int read(ByteBuffer into) throws IOException {
+    return line.read(into);
+  }
+
+  /**
+   * Reads the available data without waiting. Returns 0 if no data is available, or if the
+   * transport cannot determine whether any is.
+   */
+  public int readNow(ByteBuffer into) throws IOException {
+    return line.readNow(into);
+  }
+
+  /** Writes as much as possible without waiting, and returns whether all data was written. */
+  public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
+    return line.writeNow(from, count);
+  }
+
+  /** Writes all remaining bytes of the buffers. */
+  public void write(ByteBuffer[] from, int count) throws IOException {
+    int first = 0;
+    while (first < count) {
+      if (from[first].hasRemaining()) {
+        line.write(from, first, count - first);
+      } else {
+        first++;
+      }
+    }
+  }
+
+  /** Writes all remaining bytes of the buffer. */
+  public void write(ByteBuffer from) throws IOException {
+    while (from.hasRemaining()) {
+      line.write(from);
+    }
+  }
+
+  /** Closes the connection immediately. */
+  public void abort() {
+    line.abort();
+  }
+
+  /** Closes the stream cleanly. */
+  public void close() {
+    line.abort();
+  }
+}

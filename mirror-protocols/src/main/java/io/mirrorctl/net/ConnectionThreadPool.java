@@ -1,0 +1,407 @@
+package io.mirrorctl.net;
+
+import java.util.ArrayDeque;
+import java.util.LinkedHashSet;
+import java.util.Set;
+import java.util.concurrent.Executor;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The thread pool of one connection, in the leader/followers style. One thread at a time has the
+ * reader role. The reader reads a request from the socket, releases the role and executes the
+ * request itself, while another thread continues reading. A thread that has finished its request
+ * takes the reader role back if the role is still free. A client that sends one request at a time
+ * is therefore served by one thread, without a hand-off.
+ *
+ * <p>The {@link Worker} decides whether another thread is woken when the reader role is released.
+ * If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a
+ * thread later.
+ *
+ * <p>The reader role can also be {@linkplain Worker#lendsRole lent} to a reader outside the pool.
+ * While the role is lent, no thread of the pool reads, and the pool may have no threads at all.
+ *
+ * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
+ * thread has exited; the last thread runs {@link Worker#over}. {@link #lead} must be called even
+ * after a shutdown, because the pool does not terminate before that call.
+ *
+ * @param <T> the type of a unit of work
+ */
+public final class ConnectionThreadPool<T> {
+
+  /** The work that the pool's threads perform. None of these methods may throw. */
+  public interface Worker<T> {
+    /**
+     * Waits for the next unit of work. Returns null if there will be no more work and no thread
+     * needs to keep reading.
+     */
+    @Nullable T next();
+
+    /** Returns whether more work is likely to arrive while the given work is executed. */
+    boolean expectMore(T work);
+
+    void execute(T work);
+
+    /**
+     * Returns whether the reader role should be lent to a reader outside the pool. The outside
+     * reader has not been notified yet. Called on the thread that has the reader role.
+     */
+    default boolean lendsRole() {
+      return false;
+    }
+
+    /**
+     * Called when the reader role has been lent and the previous reader thread has left the pool. A
+     * call to {@link #resumeReading} must follow.
+     */
+    default void lent() {}
+
+    /** Called when the current thread has executed its work and will not continue reading. */
+    default void relieved() {}
+
+    /**
+     * Called when the pool's last thread has exited. Threads that are running a task in {@link
+     * #apart} are not counted.
+     */
+    void over();
+  }
+
+  private static final long IDLE_NANOS = TimeUnit.SECONDS.toNanos(20);
+
+  private final Worker<T> duty;
+  private final String name;
+  private final Executor threads;
+  private final int limit;
+  private final ResourceUsageLimiter extras;
+
+  private final AtomicBoolean roleFree = new AtomicBoolean();
+
+  /**
+   * The number of times that the reader role has been taken. Written by the thread that takes the
+   * role.
+   */
+  private final AtomicInteger turns = new AtomicInteger();
+
+  private int turnsLastSeen;
+
+  /** The number of threads that have been woken and have not yet tried to take the reader role. */
+  private final AtomicInteger pendingWakeups = new AtomicInteger();
+
+  /** Guards the pool's membership. Held only briefly. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private final ArrayDeque<Member> idle = new ArrayDeque<>();
+  private final Set<Thread> members = new LinkedHashSet<>();
+  private int size;
+
+  /** The number of threads for which the pool's termination does not wait; see {@link #apart}. */
+  private int apart;
+
+  /**
+   * Whether the first thread has started. The pool cannot terminate before its first thread starts.
+   */
+  private boolean begun;
+
+  private boolean over;
+  private volatile boolean dismissed;
+
+  /**
+   * Creates a pool.
+   *
+   * @param name the name that threads have while they work in this pool
+   * @param threads an executor that starts a thread immediately for each task
+   * @param limit the maximum number of threads
+   * @param extras the quota, shared by all pools, for threads beyond the first of each pool
+   */
+  public ConnectionThreadPool(
+      Worker<T> duty, String name, Executor threads, int limit, ResourceUsageLimiter extras) {
+    this.duty = duty;
+    this.name = name;
+    this.threads = threads;
+    this.limit = limit;
+    this.extras = extras;
+  }
+
+  /**
+   * Runs the caller as the pool's first thread, with the reader role, until the thread is no longer
+   * needed.
+   */
+  public void lead() {
+    lock.lock();
+    try {
+      size++;
+      begun = true;
+    } finally {
+      lock.unlock();
+    }
+    work(true);
+  }
+
+  /**
+   * Takes back the lent reader role. The calling thread then reads requests, unless the pool has
+   * been shut down.
+   */
+  public void resumeReading() {
+    work(!dismissed);
+  }
+
+  /**
+   * Wakes a thread if the reader role has been free since the previous call. A role that stays free
+   * means that all threads are busy with their requests. Called periodically by a single thread.
+   */
+  public void wakeReaderIfStalled() {
+    int now = turns.get();
+    if (roleFree.get() && now == turnsLastSeen) {
+      wakeOrStartThread();
+    }
+    turnsLastSeen = now;
+  }
+
+  /**
+   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, the
+   * working threads are interrupted, so that they abandon requests that have not started to
+   * execute. Otherwise, the threads finish their requests.
+   */
+  public void shutdown(boolean interrupt) {
+    boolean ends;
+    lock.lock();
+    try {
+      dismissed = true;
+      idle.forEach(member -> member.wakeUp.signal());
+      if (interrupt) {
+        members.stream().filter(t -> !t.equals(Thread.currentThread())).forEach(Thread::interrupt);
+      }
+      ends = ends();
+    } finally {
+      lock.unlock();
+    }
+    if (ends) {
+      duty.over();
+    }
+  }
+
+  /**
+   * Runs a task that may block the calling thread forever. The pool can terminate without waiting
+   * for the task.
+   */
+  public void apart(Runnable task) {
+    stepAside(1);
+    try {
+      task.run();
+    } finally {
+      stepAside(-1);
+    }
+  }
+
+  private void stepAside(int threads) {
+    boolean ends;
+    lock.lock();
+    try {
+      apart += threads;
+      ends = ends();
+    } finally {
+      lock.unlock();
+    }
+    if (ends) {
+      duty.over();
+    }
+  }
+
+  /** Returns true, exactly once, when the pool has terminated. The caller must hold the lock. */
+  private boolean ends() {
+    boolean ends = dismissed && begun && !over && size == apart;
+    over |= ends;
+    return ends;
+  }
+
+  private void work(boolean asReader) {
+    Member self = join();
+    boolean lends = false;
+    try {
+      boolean reader = asReader;
+      while (reader || takeRole(self)) {
+        reader = false;
+        lends = duty.lendsRole();
+        if (lends) {
+          return;
+        }
+        T work = duty.next();
+        if (work == null) {
+          return;
+        }
+        boolean more = duty.expectMore(work);
+        // Do not free the reader role after a shutdown, because a thread that has not yet seen the
+        // shutdown could take it.
+        roleFree.set(!dismissed);
+        if (more) {
+          wakeOrStartThread();
+        }
+        duty.execute(work);
+      }
+    } finally {
+      leave(self, lends);
+    }
+  }
+
+  /** Waits for the reader role. Returns false if this thread is no longer needed. */
+  private boolean takeRole(Member self) {
+    while (!dismissed) {
+      if (roleFree.get() && roleFree.compareAndSet(true, false)) {
+        turns.lazySet(turns.getPlain() + 1);
+        return true;
+      }
+      duty.relieved();
+      if (!awaitWakeup(self)) {
+        return false;
+      }
+    }
+    duty.relieved();
+    return false;
+  }
+
+  /** Waits to be woken. Returns false if the idle timeout expired, so that the thread may exit. */
+  private boolean awaitWakeup(Member self) {
+    lock.lock();
+    try {
+      self.called = false;
+      idle.addLast(self);
+      long left = IDLE_NANOS;
+      while (!self.called && !roleFree.get() && !dismissed && left > 0) {
+        left = self.wakeUp.awaitNanos(left);
+      }
+      if (self.called) {
+        pendingWakeups.decrementAndGet();
+        return true;
+      }
+      idle.remove(self);
+      return left > 0;
+    } catch (InterruptedException e) {
+      // The pool was shut down, or the device left the interrupt flag set. The caller handles both
+      // cases.
+      if (self.called) {
+        pendingWakeups.decrementAndGet();
+      }
+      idle.remove(self);
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Wakes or starts one more thread, unless a wakeup is already pending. */
+  private void wakeOrStartThread() {
+    if (pendingWakeups.get() > 0) {
+      return;
+    }
+    Member next;
+    lock.lock();
+    try {
+      if (dismissed) {
+        return;
+      }
+      next = idle.pollLast();
+      if (next != null) {
+        next.called = true;
+        next.wakeUp.signal();
+      } else if (size < limit && extras.tryTake()) {
+        size++;
+      } else {
+        return;
+      }
+      pendingWakeups.incrementAndGet();
+    } finally {
+      lock.unlock();
+    }
+    if (next == null) {
+      start();
+    }
+  }
+
+  private void start() {
+    try {
+      threads.execute(() -> {
+        pendingWakeups.decrementAndGet();
+        work(false);
+      });
+    } catch (RejectedExecutionException | OutOfMemoryError e) {
+      // No more threads can be started, so the existing threads continue alone.
+      pendingWakeups.decrementAndGet();
+      depart();
+    }
+  }
+
+  private Member join() {
+    Thread thread = Thread.currentThread();
+    Member self = new Member(thread, thread.getName(), lock.newCondition());
+    thread.setName(name);
+    lock.lock();
+    try {
+      members.add(thread);
+    } finally {
+      lock.unlock();
+    }
+    return self;
+  }
+
+  /**
+   * Removes the current thread from the pool.
+   *
+   * @param lends whether the thread lends the reader role, in which case its place in the pool
+   *     stays reserved for the outside reader
+   */
+  private void leave(Member self, boolean lends) {
+    lock.lock();
+    try {
+      members.remove(self.thread);
+    } finally {
+      lock.unlock();
+    }
+    // From here on, this pool no longer interrupts the thread.
+    Thread.interrupted();
+    self.thread.setName(self.ownName);
+    if (lends) {
+      duty.lent();
+    } else {
+      depart();
+    }
+  }
+
+  private void depart() {
+    boolean last;
+    boolean ends;
+    lock.lock();
+    try {
+      last = --size == 0;
+      dismissed |= last;
+      ends = ends();
+    } finally {
+      lock.unlock();
+    }
+    if (!last) {
+      extras.give();
+    }
+    if (ends) {
+      duty.over();
+    }
+  }
+
+  private static final class Member {
+    private final Thread thread;
+    private final String ownName;
+    private final Condition wakeUp;
+
+    /** Guarded by the pool's lock. */
+    private boolean called;
+
+    Member(Thread thread, String ownName, Condition wakeUp) {
+      this.thread = thread;
+      this.ownName = ownName;
+      this.wakeUp = wakeUp;
+    }
+  }
+}

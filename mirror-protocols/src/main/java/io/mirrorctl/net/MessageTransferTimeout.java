@@ -1,0 +1,47 @@
+package io.mirrorctl.net;
+
+import com.google.common.base.Ticker;
+import java.time.Duration;
+
+/**
+ * A timer that limits how long a peer may take to send or receive one message. The limit is a base
+ * timeout, plus the same timeout again for every 8 MiB. The limit prevents a peer from holding the
+ * server's memory for long by transferring an occasional byte.
+ *
+ * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
+ */
+public final class MessageTransferTimeout {
+  private static final long KIBIBYTES_PER_TIME = 8 << 10;
+
+  private final Ticker ticker;
+  private final long nanos;
+
+  /** The deadline, or 0 while no transfer is expected. */
+  private volatile long end;
+
+  public MessageTransferTimeout(Ticker ticker, Duration time) {
+    this.ticker = ticker;
+    this.nanos = time.toNanos();
+  }
+
+  /** Starts the timer for a transfer of the given number of bytes. */
+  public void begin(long bytes) {
+    long until = ticker.read() + nanos + nanos / KIBIBYTES_PER_TIME * (bytes >> 10);
+    end = until == 0 ? 1 : until;
+  }
+
+  /** Stops the timer because the transfer is complete. */
+  public void end() {
+    end = 0;
+  }
+
+  /**
+   * Returns whether the deadline has passed.
+   *
+   * @param now the ticker time in nanoseconds
+   */
+  public boolean isExpired(long now) {
+    long until = end;
+    return until != 0 && now - until > 0;
+  }
+}

@@ -1,0 +1,198 @@
+package io.mirrorctl.net;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * A limit on the payload bytes that a server holds in memory at one time, both in total and per
+ * connection.
+ *
+ * <p>Contract: a connection holds at most its share, except that a single request always fits. All
+ * connections together hold at most the limit. As an exception, a connection that holds no memory
+ * can always acquire up to {@link #FLOOR} bytes, so that clients that have stopped reading cannot
+ * starve the others. Waiting connections are served in order of arrival, and bytes granted above
+ * the limit do not delay a waiting connection.
+ *
+ * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
+ * number of threads may release them.
+ */
+public final class PayloadMemoryLimiter {
+  /**
+   * The guaranteed minimum: a connection that holds no memory can acquire this many bytes even when
+   * the budget is exhausted.
+   */
+  static final int FLOOR = 1 << 20;
+
+  private final long limit;
+  private final long share;
+
+  /** Bytes that count towards the limit. */
+  private final AtomicLong used = new AtomicLong();
+
+  /**
+   * Bytes that were granted under the guaranteed minimum ({@link #FLOOR}) and do not count towards
+   * the limit.
+   */
+  private final AtomicLong floorBytes = new AtomicLong();
+
+  /** The waiting shares, in order of arrival. Guarded by its own monitor. */
+  private final ArrayDeque<Share> waiting = new ArrayDeque<>();
+
+  private volatile boolean hasWaiters;
+
+  public PayloadMemoryLimiter(long limit, long share) {
+    this.limit = limit;
+    this.share = share;
+  }
+
+  /** Creates the share of a new connection. */
+  public Share share() {
+    return new Share();
+  }
+
+  /** Returns the number of bytes held by all connections together. */
+  public long used() {
+    return used.get() + floorBytes.get();
+  }
+
+  /** Grants bytes, in order of arrival, to the waiting shares whose requests now fit. */
+  private void serve() {
+    List<Runnable> served = new ArrayList<>();
+    synchronized (waiting) {
+      for (Share share : List.copyOf(waiting)) {
+        if (share.takeInTurn()) {
+          waiting.remove(share);
+          served.add(share.taken);
+        }
+      }
+      hasWaiters = !waiting.isEmpty();
+    }
+    served.forEach(Runnable::run);
+  }
+
+  /** One connection's share of the budget. */
+  public final class Share {
+    private final AtomicLong held = new AtomicLong();
+
+    /**
+     * The number of this connection's bytes that were granted under the guaranteed minimum ({@link
+     * #FLOOR}).
+     */
+    private final AtomicLong floorHeld = new AtomicLong();
+
+    /** The number of bytes for which this share is waiting; guarded by {@link #waiting}. */
+    private int wanted;
+
+    private Runnable taken = () -> {};
+
+    /** Acquires bytes if that is possible without waiting. */
+    public boolean tryTake(int bytes) {
+      return fits(bytes) && (hasWaiters ? claimFloor(bytes) : claim(bytes));
+    }
+
+    /** Acquires bytes, waiting until enough have been released. */
+    public void take(int bytes) throws InterruptedException {
+      var done = new CountDownLatch(1);
+      takeLater(bytes, done::countDown);
+      try {
+        done.await();
+      } catch (InterruptedException e) {
+        if (!cancelWait()) {
+          give(bytes);
+        }
+        throw e;
+      }
+    }
+
+    /**
+     * Acquires bytes asynchronously, as soon as enough have been released.
+     *
+     * @param whenTaken runs once the bytes are acquired, on this thread or on a thread that
+     *     releases bytes; must neither block nor throw
+     */
+    public void takeLater(int bytes, Runnable whenTaken) {
+      synchronized (waiting) {
+        wanted = bytes;
+        taken = whenTaken;
+        waiting.addLast(this);
+        hasWaiters = true;
+      }
+      serve();
+    }
+
+    /** Cancels a pending acquisition. Returns false if the bytes have already been acquired. */
+    public boolean cancelWait() {
+      boolean waited;
+      synchronized (waiting) {
+        waited = waiting.remove(this);
+      }
+      serve(); // Other shares may have been queued behind this share.
+      return waited;
+    }
+
+    /** Releases bytes. */
+    public void give(int bytes) {
+      long floor = Math.min(bytes, floorHeld.getAndUpdate(all -> Math.max(0, all - bytes)));
+      floorBytes.addAndGet(-floor);
+      used.addAndGet(floor - bytes);
+      held.addAndGet(-bytes);
+      if (hasWaiters) {
+        serve();
+      }
+    }
+
+    /** Returns the number of bytes that this connection holds. */
+    public long held() {
+      return held.get();
+    }
+
+    private boolean takeInTurn() {
+      return fits(wanted) && (first() ? claim(wanted) : claimFloor(wanted));
+    }
+
+    private boolean fits(int bytes) {
+      long mine = held.get();
+      return mine == 0 || mine + bytes <= share;
+    }
+
+    private boolean claimFloor(int bytes) {
+      if (bytes > FLOOR || held.get() > 0) {
+        return false;
+      }
+      floorBytes.addAndGet(bytes);
+      floorHeld.addAndGet(bytes);
+      held.addAndGet(bytes);
+      return true;
+    }
+
+    private boolean first() {
+      // A connection that waits only because it has used up its own share must not block other
+      // connections.
+      for (Share other : waiting) {
+        if (other == this) {
+          return true;
+        }
+        if (other.fits(other.wanted)) {
+          return false;
+        }
+      }
+      return true;
+    }
+
+    private boolean claim(int bytes) {
+      while (true) {
+        long before = used.get();
+        if (before + bytes > limit && before != 0) {
+          return claimFloor(bytes);
+        }
+        if (used.compareAndSet(before, before + bytes)) {
+          held.addAndGet(bytes);
+          return true;
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,34 @@
+package io.mirrorctl.net;
+
+import io.mirrorctl.core.env.Env;
+import java.time.Duration;
+import java.util.Optional;
+
+/**
+ * The resources and limits that a server gives each of its connections.
+ *
+ * @param watch monitors all connections
+ * @param reader the shared reader for quiet connections, if there is one
+ * @param extraThreads the threads that all connections together may use beyond one thread each
+ * @param requests the maximum number of requests in flight on one connection
+ * @param stallLimit how long a peer may take to transfer a message; see {@link
+ *     MessageTransferTimeout}
+ */
+public record ServerConnectionSettings(
+    Env env,
+    ConnectionWatchdog watch,
+    Optional<MultiConnectionReader.Group> reader,
+    ResourceUsageLimiter extraThreads,
+    int requests,
+    Duration stallLimit) {
+
+  /** Creates resources without a shared reader. */
+  public ServerConnectionSettings(
+      Env env,
+      ConnectionWatchdog watch,
+      ResourceUsageLimiter extraThreads,
+      int requests,
+      Duration stallLimit) {
+    this(env, watch, Optional.empty(), extraThreads, requests, stallLimit);
+  }
+}

@@ -1,0 +1,55 @@
+package io.mirrorctl.scsi;
+
+import java.io.Closeable;
+import java.util.UUID;
+
+/**
+ * A session of another head, whose commands this head executes. The other head reports unit
+ * attentions to the initiator; this head checks the session's commands only against the LUN
+ * records.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+public final class ForwardedInitiatorSession implements Closeable {
+  private final TargetNexus nexus;
+  private volatile boolean closed;
+
+  ForwardedInitiatorSession(TargetNexus nexus) {
+    this.nexus = nexus;
+  }
+
+  /**
+   * Accepts a command; see {@link Nexus#take}.
+   *
+   * @param unit the {@link LogicalUnitProperties#identity} of the command's unit
+   * @param version the version of the LUN record under which the other head admitted the command,
+   *     or 0 if that head runs an earlier release. If any commands have been aborted since that
+   *     version, this command changes nothing and its result is null. Only the other head knows
+   *     whether this command was among the aborted ones.
+   */
+  public ScsiCommand take(UUID unit, byte[] cdb, long version) {
+    ScsiCommand taken = nexus.take(unit, cdb, version);
+    if (closed) {
+      // Close the nexus again, because accepting the command has re-registered the nexus with the
+      // unit.
+      nexus.close();
+    }
+    return taken;
+  }
+
+  /** Returns the current number of blocks of a unit, or 0 if the unit is unavailable. */
+  public long blocks(UUID unit) {
+    return nexus.unit(unit).map(LogicalUnit::blocks).orElse(0L);
+  }
+
+  /**
+   * Records that the session sends no more commands. Commands that the session has already sent may
+   * still be accepted. The session's reservations and other state remain, because the session
+   * continues at its own head.
+   */
+  @Override
+  public void close() {
+    closed = true;
+    nexus.close();
+  }
+}

@@ -1,0 +1,131 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.UUID;
+import org.jspecify.annotations.Nullable;
+
+/** A command that is being forwarded to the master of its unit. */
+class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand {
+  private final ScsiTask task;
+
+  /**
+   * Creates a forwarded command.
+   *
+   * @param task a command that this head has admitted
+   */
+  ForwardedScsiCommand(ScsiTask task) {
+    this.task = task;
+  }
+
+  /**
+   * Forwards the command to the master without blocking; see {@link
+   * LunMasterCommandForwarder#start}.
+   */
+  final boolean start(LunMasterCommandForwarder master, Batch batch) {
+    return !task.opcode().isOnce() && isStillAwaited() && master.start(batch, this);
+  }
+
+  /**
+   * Forwards the command to the master and waits for the result. Returns null if the initiator must
+   * confirm again that it is still waiting for the command.
+   */
+  final @Nullable ScsiResult execute(LunMasterCommandForwarder master)
+      throws ScsiStatusException, IOException {
+    if (!isStillAwaited()) {
+      return null;
+    }
+    try {
+      return master.execute(this);
+    } catch (LunMasterCommandForwarder.LostException e) {
+      if (task.opcode().isOnce()) {
+        throw new CheckCondition(DeviceErrorToSenseMapper.FINAL);
+      }
+      throw e;
+    }
+  }
+
+  /**
+   * Returns whether the initiator is still waiting for the command. This check does not mark the
+   * command as started, because the master performs the final check before it modifies data.
+   */
+  private boolean isStillAwaited() {
+    return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);
+  }
+
+  @Override
+  public final NexusSession session() {
+    return task.nexus().session();
+  }
+
+  @Override
+  public final UUID unit() {
+    return task.unit().shape().identity();
+  }
+
+  @Override
+  public final byte[] cdb() {
+    return task.cdb().bytes(task.opcode().length());
+  }
+
+  @Override
+  public final long version() {
+    return task.version();
+  }
+
+  @Override
+  public final @Nullable ByteBuffer data() {
+    return task.data().hasRemaining() ? task.data() : null;
+  }
+
+  @Override
+  public final int gives() {
+    return (int) task.gives();
+  }
+
+  @Override
+  public final boolean modifies() {
+    return task.modifies();
+  }
+
+  @Override
+  public final long countsFor() {
+    return task.caller().countsFor();
+  }
+
+  @Override
+  public final long mayWaitFor() {
+    return task.caller().mayWaitFor();
+  }
+
+  @Override
+  public final boolean isAborted() {
+    return task.state().isAborted();
+  }
+
+  @Override
+  public void onCapacityReported(long blocks) {
+    task.unit().onMasterCapacity(blocks);
+  }
+
+  @Override
+  public void ended(@Nullable ScsiResult result) {
+    if (result == null) {
+      task.ended(Transfer.Outcome.UNFINISHED);
+    } else {
+      task.ended(result);
+    }
+  }
+
+  @Override
+  public void failed(DeviceException cause) {
+    task.ended(new Transfer.Failed(cause));
+  }
+}

@@ -1,0 +1,133 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.UUID;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The path from a head to the master of a unit. A head that does not access the medium itself uses
+ * this path to forward the commands that need the medium.
+ */
+public interface LunMasterCommandForwarder {
+
+  /**
+   * A command that this head has admitted and forwards to the master. The master checks the command
+   * again through a {@link ForwardedInitiatorSession}.
+   */
+  interface ForwardedCommand {
+
+    /** Returns the session that sent the command. */
+    NexusSession session();
+
+    /** Returns the {@link LogicalUnitProperties#identity} of the command's unit. */
+    UUID unit();
+
+    /** Returns the command's CDB. */
+    byte[] cdb();
+
+    /** Returns the {@code LunRecord.version} under which this head admitted the command. */
+    long version();
+
+    /** Returns the data that the initiator has sent, or null if there is none. */
+    @Nullable ByteBuffer data();
+
+    /**
+     * Returns the maximum number of bytes that the command returns, or 0 if it returns little or no
+     * data.
+     */
+    int gives();
+
+    /** Returns whether the command may change the content of the medium. */
+    boolean modifies();
+
+    /**
+     * Returns how long the initiator is certain to keep waiting; see {@link
+     * ScsiCommand.Caller#countsFor}.
+     */
+    long countsFor();
+
+    /**
+     * Returns how long the command may wait before it starts; see {@link
+     * ScsiCommand.Caller#mayWaitFor}. The master enforces this limit, because only the master knows
+     * when the command starts.
+     */
+    long mayWaitFor();
+
+    /** Returns whether the command should end as soon as possible. */
+    boolean isAborted();
+
+    /**
+     * Returns whether the command is a visit, which is a command forwarded to the head that
+     * presumably owns its {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. The result of a
+     * visit is null if the receiving head does not own the ranges, or if the command does not
+     * succeed.
+     */
+    default boolean isVisit() {
+      return false;
+    }
+
+    /**
+     * Reports that the receiving head has executed this forwarded command, and that this head
+     * should acquire the range instead of forwarding further commands.
+     */
+    default void takeNext() {}
+
+    /**
+     * Records the number of blocks that the master has reported for the unit, which is 0 if the
+     * master does not know it.
+     */
+    void onCapacityReported(long blocks);
+
+    /**
+     * Reports the result of a command that was started without blocking. The result is as for
+     * {@link LunMasterCommandForwarder#execute}. Called once, on a thread that must not be blocked.
+     */
+    void ended(@Nullable ScsiResult result);
+
+    /**
+     * Reports that a command that was started without blocking has failed. The cause is the
+     * exception that {@link LunMasterCommandForwarder#execute} would have thrown.
+     */
+    void failed(DeviceException cause);
+  }
+
+  /**
+   * Forwards a command with the next submit of the batch, without blocking.
+   *
+   * @return false if the command would have to wait, in which case nothing has happened and the
+   *     caller uses {@link #execute} instead
+   */
+  boolean start(Batch batch, ForwardedCommand forwarded);
+
+  /**
+   * Forwards a command and waits for its result, however long that takes.
+   *
+   * @return the result, or null if the initiator must confirm again that it is still waiting for
+   *     the command; nothing is in flight in that case
+   * @throws LostException if contact with the master is lost
+   * @throws IOException if the command could not be sent, in which case nothing has happened
+   */
+  @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException;
+
+  /** Reports that a session of this head has ended and that its commands have completed. */
+  void ended(NexusSession session);
+
+  /**
+   * Signals that contact with the master was lost, so that the outcome of a forwarded command is
+   * unknown. The command can no longer start. If the command has already locked its range at the
+   * master, newer commands wait for the command to finish.
+   */
+  final class LostException extends DeviceException {
+    private static final long serialVersionUID = 1L;
+
+    public LostException(String message) {
+      super(IoFailure.BUSY, message);
+    }
+  }
+}

@@ -1,0 +1,147 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
+import io.mirrorctl.scsi.state.RegistrationRequest;
+import io.mirrorctl.scsi.state.RegistrationRequest.Action;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/** The commands with which initiators register with a unit and reserve it. */
+final class PersistentReserveOutCommands {
+  static final List<Opcode> COMMANDS =
+      Stream.concat(
+              Arrays.stream(Action.values()).map(PersistentReserveOutCommands::row),
+              Stream.of(
+                  Opcode.of(
+                      "RESERVE(6)",
+                      "16 00000000 00",
+                      CommandAccessType.REGISTRATION,
+                      PersistentReserveOutCommands::reserve),
+                  Opcode.of(
+                      "RELEASE(6)",
+                      "17 00000000 00",
+                      CommandAccessType.REGISTRATION,
+                      PersistentReserveOutCommands::release)))
+          .toList();
+
+  private static final int LIST_BYTES = 24;
+  private static final int FLAGS_AT = 20;
+
+  /** SPEC_I_PT: the list names other initiators. */
+  private static final int FOR_OTHERS = 0x08;
+
+  /** ALL_TG_PT: the initiator registers with all target ports. */
+  private static final int AT_ALL_PORTS = 0x04;
+
+  private PersistentReserveOutCommands() {}
+
+  private static Opcode row(Action action) {
+    return Opcode.of(
+            "PERSISTENT RESERVE OUT, " + action.name().replace('_', ' '),
+            "5f/%02x ff 0000 ffffffff 00".formatted(action.code()),
+            CommandAccessType.REGISTRATION,
+            task -> run(action, task))
+        .taking(PersistentReserveOutCommands::listLength);
+  }
+
+  private static long listLength(ScsiTask task) throws CheckCondition {
+    if (task.cdb().u32(5) != LIST_BYTES) {
+      throw new CheckCondition(Sense.LENGTH_ERROR);
+    }
+    return LIST_BYTES;
+  }
+
+  private static ScsiResult run(Action action, ScsiTask task) throws ScsiStatusException {
+    RegistrationRequest request = read(action, task);
+    task.change(
+        action.cause(),
+        record -> {
+          if (record.holds().reserved().isPresent()) {
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
+          }
+          return record.with(request.apply(record.reservations()));
+        });
+    return ScsiResult.GOOD;
+  }
+
+  /**
+   * Parses the parameter list. The APTPL flag is ignored, because registrations are always
+   * persistent.
+   */
+  static RegistrationRequest read(Action action, ScsiTask task) throws CheckCondition {
+    ByteBuffer list = task.data();
+    if (list.limit() != LIST_BYTES) {
+      throw new CheckCondition(Sense.LENGTH_ERROR);
+    }
+    if ((list.get(FLAGS_AT) & FOR_OTHERS) != 0) {
+      throw new CheckCondition(Sense.inParameters(FLAGS_AT));
+    }
+    boolean atAllPorts = (list.get(FLAGS_AT) & AT_ALL_PORTS) != 0;
+    return new RegistrationRequest(
+        action,
+        task.nexus().session().registrant(),
+        atAllPorts ? atOtherPorts(task) : List.of(),
+        task.cdb().u8(2),
+        list.getLong(0),
+        list.getLong(8));
+  }
+
+  private static List<Registrant> atOtherPorts(ScsiTask task) {
+    return task.unit().ports(task.port().target()).stream()
+        .filter(port -> !port.equals(task.port()))
+        .map(port -> new Registrant(task.nexus().initiator(), port))
+        .toList();
+  }
+
+  private static ScsiResult reserve(ScsiTask task) throws ScsiStatusException {
+    NexusSession session = task.nexus().session();
+    task.change(
+        Cause.HOLD,
+        record -> {
+          Optional<NexusSession> holder = record.holds().reserved();
+          if (isRegistered(record) || (holder.isPresent() && !isSame(holder.get(), session))) {
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
+          }
+          return record.with(record.holds().reservedBy(Optional.of(session)));
+        });
+    return ScsiResult.GOOD;
+  }
+
+  /**
+   * Returns whether two sessions connect the same initiator port and target port. If they do, the
+   * earlier session has ended, even if its end has not been reported yet.
+   */
+  private static boolean isSame(NexusSession holder, NexusSession session) {
+    return holder.registrant().equals(session.registrant());
+  }
+
+  private static boolean isRegistered(LunRecord record) {
+    return !record.reservations().keys().isEmpty();
+  }
+
+  private static ScsiResult release(ScsiTask task) throws ScsiStatusException {
+    NexusSession session = task.nexus().session();
+    task.change(
+        Cause.HOLD,
+        record -> {
+          if (isRegistered(record)) {
+            throw new ScsiStatusException(ScsiStatus.RESERVATION_CONFLICT);
+          }
+          return record.holds().reserved().filter(session::equals).isPresent()
+              ? record.with(record.holds().reservedBy(Optional.empty()))
+              : record;
+        });
+    return ScsiResult.GOOD;
+  }
+}

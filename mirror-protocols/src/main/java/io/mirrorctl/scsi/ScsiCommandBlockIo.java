@@ -1,0 +1,151 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Set;
+
+/**
+ * The block I/O of one command. This class reads and writes the command's blocks and, after a
+ * medium error, locates the first bad block.
+ */
+final class ScsiCommandBlockIo {
+  /** The size of each read for callers that do not keep the data. */
+  private static final int SCRATCH = 1 << 20;
+
+  /** Invalid field in command information unit. */
+  private static final Sense INVALID_LENGTH = new Sense(0x5, 0x0e03);
+
+  private final ScsiTask task;
+  private final BlockDevice device;
+  private final int blockSize;
+
+  ScsiCommandBlockIo(ScsiTask task) {
+    this.task = task;
+    this.device = task.unit().device();
+    this.blockSize = task.unit().blockSize();
+  }
+
+  /**
+   * Refuses data that ends in the middle of a block. Must be called before any of the data is used.
+   */
+  static void checkWholeBlocks(ScsiTask task) throws CheckCondition {
+    if (task.data().limit() % task.unit().blockSize() != 0) {
+      throw new CheckCondition(INVALID_LENGTH);
+    }
+  }
+
+  /** One piece of a long command. */
+  @FunctionalInterface
+  interface Piece {
+    /**
+     * Executes the piece.
+     *
+     * @param at the offset of the piece in bytes from the start of the command's range
+     */
+    void run(long at, int length) throws ScsiStatusException, IOException;
+  }
+
+  /**
+   * Executes a long command piece by piece. An abort or a change of the LUN record can take effect
+   * between two pieces, and the remaining pieces may then be refused.
+   *
+   * @param longest the maximum size of a piece, chosen so that a piece completes within a second
+   */
+  static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
+      throws ScsiStatusException, IOException {
+    for (long at = 0; at < bytes; at += longest) {
+      if (at > 0) {
+        task.enterAgain();
+      }
+      piece.run(at, (int) Math.min(longest, bytes - at));
+    }
+  }
+
+  private interface Request {
+    void run(long offset, ByteBuffer part) throws IOException;
+  }
+
+  /** Fills the buffer from the start of the command's range. */
+  void read(ByteBuffer into) throws ScsiStatusException, IOException {
+    all(into, device::read);
+  }
+
+  /** Writes the buffer to the start of the command's range. */
+  void write(ByteBuffer from, Set<WriteOption> options) throws ScsiStatusException, IOException {
+    all(from, (offset, part) -> device.write(offset, part, options));
+  }
+
+  private void all(ByteBuffer buffer, Request request) throws ScsiStatusException, IOException {
+    ByteBuffer parts = buffer.duplicate();
+    inPieces(
+        task,
+        buffer.limit(),
+        device.blockSizes().maximum(),
+        (at, length) -> run(task.offset() + at, parts.clear().position((int) at), length, request));
+  }
+
+  /** A callback that inspects the content of a part of the command's range. */
+  interface Inspector {
+    /**
+     * Inspects one part.
+     *
+     * @param at the offset of the part in bytes from the start of the range
+     */
+    void at(int at, ByteBuffer part) throws ScsiStatusException;
+  }
+
+  /**
+   * Reads the given number of bytes, however large, from the start of the command's range, and
+   * passes them to the callback in parts.
+   */
+  void scan(long bytes, Inspector look) throws ScsiStatusException, IOException {
+    if (bytes == 0) {
+      return;
+    }
+    int longest = Math.min(SCRATCH, device.blockSizes().maximum());
+    ByteBuffer scratch = AlignedBuffers.shared().acquire((int) Math.min(longest, bytes));
+    try {
+      inPieces(
+          task,
+          bytes,
+          longest,
+          (at, length) -> {
+            run(task.offset() + at, scratch.clear(), length, device::read);
+            look.at((int) at, scratch.flip());
+          });
+    } finally {
+      AlignedBuffers.shared().release(scratch);
+    }
+  }
+
+  /**
+   * Executes the request for the given number of bytes from the buffer's position. After a medium
+   * error, this method bisects the range to find the first bad block.
+   */
+  private void run(long offset, ByteBuffer buffer, int length, Request request)
+      throws ScsiStatusException, IOException {
+    int from = buffer.position();
+    try {
+      request.run(offset, buffer.limit(from + length));
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      int half = length / blockSize / 2 * blockSize;
+      if (half == 0) {
+        throw DeviceErrorToSenseMapper.medium(task, offset / blockSize);
+      }
+      task.checkNotAborted();
+      run(offset, buffer.position(from), half, request);
+      run(offset + half, buffer.limit(from + length), length - half, request);
+    }
+  }
+}

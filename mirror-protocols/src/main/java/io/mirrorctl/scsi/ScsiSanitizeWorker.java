@@ -1,0 +1,279 @@
+package io.mirrorctl.scsi;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.SanitizeState;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.EnumSet;
+import java.util.HexFormat;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The background worker that wipes a unit as the LUN record specifies. The worker has its own
+ * thread, because the initiator that requested the wipe may have disconnected. The worker is the
+ * only user of the device during the wipe, because the LUN record excludes all other access and
+ * only the master head performs the wipe. Wiped blocks are flushed before the progress is stored in
+ * the LUN record, so another head, or a later incarnation of this head, can resume the wipe.
+ *
+ * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
+ * data. Only an overwrite destroys the old data, and only on disks that write in place.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class ScsiSanitizeWorker {
+  private static final System.Logger LOG = System.getLogger(ScsiSanitizeWorker.class.getName());
+
+  /**
+   * The I/O failures that mean that the device is unavailable on this node, or was unavailable for
+   * some time.
+   */
+  private static final Set<IoFailure> UNAVAILABLE_FAILURES =
+      Sets.immutableEnumSet(
+          IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
+
+  /** The interval at which progress is stored in the record. */
+  private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  /** The minimum duration of an overwrite, so that initiators can observe it in progress. */
+  private static final long MIN_OVERWRITE_NANOS = TimeUnit.SECONDS.toNanos(8);
+
+  private static final int WRITTEN_BYTES = 1 << 20;
+  private static final int ERASED_BYTES = 32 << 20;
+
+  /** The interval at which a command that waits for the wipe checks whether it has been aborted. */
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+
+  private final LogicalUnit unit;
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition ended = lock.newCondition();
+  private boolean running;
+
+  ScsiSanitizeWorker(LogicalUnit unit, Env env) {
+    this.unit = unit;
+    this.env = env;
+  }
+
+  /**
+   * Starts or resumes the wipe that the record specifies, if this head is the master and the wipe
+   * is not already running.
+   */
+  void resume() {
+    lock.lock();
+    try {
+      if (!running && shouldRunHere()) {
+        running = true;
+        env.ioWhenPossible(this::run);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private Optional<SanitizeState> inProgress() {
+    return unit.state().record().sanitizing().filter(one -> !one.failed());
+  }
+
+  private boolean shouldRunHere() {
+    return inProgress().isPresent() && unit.groups().isMaster(unit.state().record());
+  }
+
+  /**
+   * An operation that wipes one range of blocks and returns the number of blocks that it has
+   * processed.
+   */
+  @FunctionalInterface
+  private interface Piece {
+    long run() throws IOException;
+  }
+
+  /**
+   * Wipes one range inside the unit's gate, so that no other head can become the master in the
+   * meantime. Does nothing and returns 0 if another head has taken over the wipe.
+   */
+  private long runInsideGate(SanitizeState now, Piece piece)
+      throws IOException, InterruptedException, ScsiStatusException {
+    LunRecord record = unit.state().enter();
+    try {
+      boolean goesOn =
+          record.sanitizing().equals(Optional.of(now)) && unit.groups().isMaster(record);
+      return goesOn ? piece.run() : 0;
+    } finally {
+      unit.state().leave();
+    }
+  }
+
+  /** Waits until the wipe has ended or the waiting command is aborted. */
+  void await(ScsiTask task) throws ScsiStatusException {
+    lock.lock();
+    try {
+      while (inProgress().isPresent()) {
+        task.checkNotAborted();
+        resume();
+        env.await(lock, ended, POLL_INTERVAL_NANOS);
+      }
+    } catch (InterruptedException e) {
+      throw ScsiStatusException.interrupted();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void run() {
+    boolean goesOn = true;
+    while (goesOn) {
+      Optional<SanitizeState> now = inProgress();
+      goesOn = now.isPresent() && step(now.get());
+      lock.lock();
+      try {
+        // Check the record again, because a new wipe is stored there before this worker is asked to
+        // run it.
+        goesOn &= shouldRunHere();
+        running = goesOn;
+        ended.signalAll();
+      } finally {
+        lock.unlock();
+      }
+    }
+  }
+
+  /** Performs one step of the wipe and returns whether the wipe can continue. */
+  private boolean step(SanitizeState now) {
+    try {
+      long done = wipe(now);
+      unit.device().flush();
+      return recordProgress(now, done < now.total() ? Optional.of(now.at(done)) : Optional.empty());
+    } catch (InterruptedIOException | InterruptedException | ScsiStatusException e) {
+      return false;
+    } catch (IOException e) {
+      if (UNAVAILABLE_FAILURES.contains(DeviceException.kindOf(e))) {
+        return false; // The next command resumes the wipe.
+      }
+      LOG.log(Level.ERROR, "{0}: SANITIZE has failed: {1}", unit, e.getMessage());
+      return recordProgress(now, Optional.of(now.asFailed()));
+    }
+  }
+
+  private boolean recordProgress(SanitizeState before, Optional<SanitizeState> next) {
+    try {
+      LunRecord _ =
+          unit.state()
+              .change(
+                  new LunRecord.Change(LunRecord.Cause.SANITIZE, Optional.empty()),
+                  record ->
+                      record.sanitizing().equals(Optional.of(before)) ? record.with(next) : record);
+      return true;
+    } catch (ScsiStatusException e) {
+      LOG.log(Level.WARNING, "{0}: cannot record the progress of SANITIZE: {1}", unit, e);
+      return false;
+    } catch (InterruptedException e) {
+      return false;
+    }
+  }
+
+  /**
+   * Wipes the blocks of one step, all within one pass. Returns the total number of blocks processed
+   * so far.
+   */
+  private long wipe(SanitizeState now)
+      throws IOException, InterruptedException, ScsiStatusException {
+    long begun = env.ticker().read();
+    if (now.done() == 0 && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
+      wipeLastAtomicWrite();
+    }
+    boolean overwrite = now.action() == SanitizeState.OVERWRITE;
+    ByteBuffer pattern = overwrite ? pattern(now) : ByteBuffer.allocate(0);
+    try {
+      long done = now.done();
+      long end = (done / now.blocks() + 1) * now.blocks();
+      while (done < end && env.ticker().read() - begun < STEP_NANOS) {
+        long left = end - done;
+        long first = now.blocks() - left;
+        long more =
+            runInsideGate(now, () -> overwrite ? write(first, left, pattern) : erase(first, left));
+        if (more == 0) {
+          return done;
+        }
+        done += more;
+        if (overwrite) {
+          pause(begun + (long) ((double) (done - now.done()) / now.total() * MIN_OVERWRITE_NANOS));
+        }
+      }
+      return done;
+    } finally {
+      if (overwrite) {
+        AlignedBuffers.shared().release(pattern);
+      }
+    }
+  }
+
+  /**
+   * Overwrites the device's copy of the last atomic write. The device keeps that copy beyond its
+   * last block until the next atomic write.
+   */
+  private void wipeLastAtomicWrite() throws IOException {
+    int most = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.LARGEST_BLOCK;
+    int bytes = (int) Math.min(most, unit.device().sizeBytes());
+    ByteBuffer zeroes = AlignedBuffers.shared().acquire(bytes);
+    try {
+      unit.device().writeAtomically(0, zeroes.put(0, new byte[bytes]));
+    } finally {
+      AlignedBuffers.shared().release(zeroes);
+    }
+  }
+
+  /** Returns a buffer of many blocks, each of which begins with the pattern. */
+  private ByteBuffer pattern(SanitizeState now) {
+    byte[] pattern = HexFormat.of().parseHex(now.pattern());
+    boolean inverted = now.invert() && now.done() / now.blocks() % 2 == 1;
+    int bytes = Math.min(WRITTEN_BYTES, unit.device().blockSizes().maximum());
+    ByteBuffer blocks = AlignedBuffers.shared().acquire(bytes);
+    for (int i = 0; i < bytes; i++) {
+      byte next = pattern[i % unit.blockSize() % pattern.length];
+      blocks.put(i, inverted ? (byte) ~next : next);
+    }
+    return blocks;
+  }
+
+  private long write(long first, long left, ByteBuffer pattern) throws IOException {
+    int size = unit.blockSize();
+    int count = (int) Math.min(left, pattern.limit() / size);
+    unit.device().write(first * size, pattern.duplicate().limit(count * size));
+    return count;
+  }
+
+  private long erase(long first, long left) throws IOException {
+    int size = unit.blockSize();
+    long count = Math.min(left, ERASED_BYTES / size);
+    BlockDevice device = unit.device();
+    device.writeZeroes(
+        first * size,
+        count * size,
+        unit.shape().thin() ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED));
+    return count;
+  }
+
+  private void pause(long until) throws InterruptedException {
+    long left = until - env.ticker().read();
+    if (left > 0) {
+      env.sleep(Duration.ofNanos(left));
+    }
+  }
+}

@@ -1,0 +1,251 @@
+package io.mirrorctl.scsi;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.concurrent.TimeoutException;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there. A task can
+ * run asynchronously in a batch (through its starter), on a thread (through its handler), at the
+ * master ({@link ForwardedScsiCommand}), or at the head that holds its block ranges ({@link
+ * RangeOwnerForwardedTask}).
+ */
+final class ScsiTaskDispatcher implements ScsiCommand {
+  private static final System.Logger LOG = System.getLogger(ScsiTaskDispatcher.class.getName());
+
+  /**
+   * The maximum size of a command that is started without a thread. Larger commands are rare, and
+   * the cost of a thread is small compared with their transfer.
+   */
+  private static final long MAX_ASYNC_BYTES = 128 << 10;
+
+  private final ScsiTask task;
+  private final Opcode opcode;
+
+  /**
+   * Whether the other head forwarded the command because this head holds its block ranges (a
+   * visit). The other head executes such a command itself unless this head can execute it
+   * immediately.
+   */
+  private boolean isVisit;
+
+  ScsiTaskDispatcher(ScsiTask task) {
+    this.task = task;
+    this.opcode = task.opcode();
+  }
+
+  ScsiTask task() {
+    return task;
+  }
+
+  @Override
+  public long takes() {
+    return task.takes();
+  }
+
+  @Override
+  public boolean takesExactly() {
+    return !task.isRefused() && opcode.takes().isExact();
+  }
+
+  @Override
+  public long gives() {
+    return task.gives();
+  }
+
+  @Override
+  public long piece() {
+    return Math.max(takes(), gives());
+  }
+
+  @Override
+  public @Nullable ScsiCommand rest() {
+    return null;
+  }
+
+  @Override
+  public boolean modifies() {
+    return task.modifies();
+  }
+
+  @Override
+  public boolean abort() throws InterruptedException, TimeoutException {
+    return task.state().abort();
+  }
+
+  @Override
+  public String toString() {
+    return task.toString();
+  }
+
+  // ---- Execution without a thread
+
+  private boolean canStart() {
+    return !task.isRefused() && opcode.starter() != null && task.blocks() > 0 && task.hasTurn();
+  }
+
+  @Override
+  public SharedRanges.Visit visit() {
+    isVisit = true;
+    return canStart()
+        ? task.unit().device().ranges().visit(task.offset(), task.bytes(), task.modifies())
+        : SharedRanges.Visit.REFUSED;
+  }
+
+  @Override
+  public boolean start(Batch batch, @Nullable ByteBuffer given, Caller by) {
+    if (!canStart()
+        || task.bytes() > MAX_ASYNC_BYTES
+        || takes() != (given == null ? 0 : given.remaining())
+        || !task.begin(given, by)) {
+      return false;
+    }
+    boolean started = false;
+    try {
+      started = enterAndStart(batch);
+    } finally {
+      if (!started) {
+        boolean _ = task.pause();
+      }
+    }
+    return started;
+  }
+
+  private boolean enterAndStart(Batch batch) {
+    try {
+      LunRecord record = task.tryEnter();
+      if (record == null) {
+        return false;
+      }
+      boolean started =
+          task.goesToMaster(record)
+              ? startAtMaster(batch)
+              : requireNonNull(opcode.starter()).start(task, batch);
+      return started || startAtNeighbour(batch);
+    } catch (ScsiStatusException e) {
+      task.refuse(e); // The execute method reports the refusal.
+      return false;
+    }
+  }
+
+  /** Returns the path to the master, which exists for every task that is forwarded. */
+  private LunMasterCommandForwarder masterPath() {
+    return requireNonNull(task.unit().groups().proxy());
+  }
+
+  private boolean startAtMaster(Batch batch) {
+    task.leave(); // See enterAndHandle for the reason.
+    return new ForwardedScsiCommand(task).start(masterPath(), batch);
+  }
+
+  /**
+   * Forwards the command to the other head if that head holds the command's block ranges, so that
+   * this head need not wait for them.
+   */
+  private boolean startAtNeighbour(Batch batch) {
+    LunMasterCommandForwarder neighbour = task.unit().groups().neighbour();
+    if (neighbour == null || task.nexus().isGuest()) {
+      return false;
+    }
+    SharedRanges ranges = task.unit().device().ranges();
+    if (!ranges.areElsewhere(task.offset(), task.bytes())) {
+      return false;
+    }
+    task.leave(); // See enterAndHandle for the reason.
+    return new RangeOwnerForwardedTask(task, ranges).start(neighbour, batch);
+  }
+
+  // ---- Execution on a thread
+
+  @Override
+  public @Nullable ScsiResult execute(@Nullable ByteBuffer given, Caller by) {
+    task.readList(given);
+    if (task.hasTurn()) {
+      return executeInTurn(given, by);
+    }
+    if (isAwaitedElsewhere()) {
+      return null;
+    }
+    SplitWriteRangeLock others = task.unit().longWrites();
+    try {
+      return others.awaitTurn(task, by) ? executeInTurn(given, by) : null;
+    } finally {
+      others.endTurn(task);
+    }
+  }
+
+  /**
+   * Returns whether the command comes from a head that may be executing writes for this head. Such
+   * a command must not wait for a long write, because that could deadlock. The long write may be
+   * waiting for a write that was forwarded to the other head. The forwarded write may be waiting
+   * for a long write on the other head, and that long write may be waiting for this command.
+   */
+  private boolean isAwaitedElsewhere() {
+    LogicalUnit unit = task.unit();
+    return isVisit || (task.nexus().isGuest() && unit.isElsewhere(unit.state().record()));
+  }
+
+  private @Nullable ScsiResult executeInTurn(@Nullable ByteBuffer given, Caller by) {
+    if (!task.begin(given, by)) {
+      return task.aborted();
+    }
+    ScsiResult result = task.isRefused() ? task.refused() : run();
+    return result == null ? task.pausedOrAborted() : task.end(result);
+  }
+
+  /**
+   * Runs the command. Returns null if the caller must be consulted again before the command
+   * continues.
+   */
+  private @Nullable ScsiResult run() {
+    try {
+      return opcode.access().changes()
+          ? new ClientLivenessLease(task::mayChange).run(this::enterAndHandle)
+          : enterAndHandle();
+    } catch (ClientLivenessLease.ExpiredException e) {
+      return null;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));
+      return task.refused(DeviceErrorToSenseMapper.refusal(e, task));
+    } catch (
+        OutOfMemoryError
+            e) { // The buffers are exhausted, but other commands will release theirs soon.
+      LOG.log(Level.WARNING, () -> "%s: %s".formatted(task.describe(), e));
+      return ScsiResult.of(ScsiStatus.BUSY);
+    } catch (RuntimeException | Error e) {
+      LOG.log(Level.ERROR, task::describe, e);
+      return task.refused(new CheckCondition(Sense.INTERNAL_FAILURE));
+    }
+  }
+
+  private @Nullable ScsiResult enterAndHandle() throws IOException {
+    try {
+      task.enter();
+      if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
+        // Leave the gate, so that changes of the LUN record do not wait for this command. The
+        // master checks the command again.
+        task.leave();
+        return new ForwardedScsiCommand(task).execute(masterPath());
+      }
+      return opcode.handler().run(task);
+    } catch (ScsiTask.TooLate e) {
+      return null;
+    } catch (ScsiStatusException e) {
+      task.refuse(e);
+      return task.refused();
+    }
+  }
+}

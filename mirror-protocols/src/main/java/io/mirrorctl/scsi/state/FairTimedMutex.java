@@ -1,0 +1,81 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.core.env.Env;
+import java.util.ArrayDeque;
+import java.util.Queue;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * A mutex that admits threads in FIFO order. Unlike the JDK's locks, it measures timeouts with the
+ * node's own clock.
+ */
+public final class FairTimedMutex {
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition ended = lock.newCondition();
+
+  /** The queued threads. The first thread holds the mutex. */
+  private final Queue<Thread> queue = new ArrayDeque<>();
+
+  public FairTimedMutex(Env env) {
+    this.env = env;
+  }
+
+  /** Waits uninterruptibly until the calling thread holds the mutex. */
+  public void take() {
+    lock.lock();
+    try {
+      Thread self = Thread.currentThread();
+      queue.add(self);
+      while (!self.equals(queue.peek())) {
+        ended.awaitUninterruptibly();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Waits for the mutex until a deadline on the environment's ticker.
+   *
+   * @return false if other threads held the mutex until the deadline
+   */
+  public boolean take(long deadline) throws InterruptedException {
+    lock.lock();
+    boolean taken = false;
+    Thread self = Thread.currentThread();
+    queue.add(self);
+    try {
+      while (!self.equals(queue.peek())) {
+        long left = deadline - env.ticker().read();
+        if (left <= 0) {
+          return false;
+        }
+        env.await(lock, ended, left);
+      }
+      taken = true;
+      return true;
+    } finally {
+      if (!taken) {
+        leave(self);
+      }
+      lock.unlock();
+    }
+  }
+
+  /** Releases the mutex that the calling thread holds. */
+  public void end() {
+    lock.lock();
+    try {
+      leave(Thread.currentThread());
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void leave(Thread thread) {
+    queue.remove(thread);
+    ended.signalAll();
+  }
+}

@@ -1,0 +1,369 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.LunRecord.Change;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
+import java.util.function.LongPredicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The interface through which SCSI commands read and change a unit's {@link LunRecord}. While a
+ * command is admitted, the record does not change on any head. The {@link LunAdmissionGate}
+ * coordinates with the other heads; a standalone node uses the {@link SingleHeadLunAdmissionGate}.
+ *
+ * <p>Threading: safe to call from any thread. An admitted command must neither change the record
+ * nor wait for an initiator.
+ */
+public class LunRecordAccessor implements Closeable {
+  /** The reason with which a unit is refused while {@link #isLost} is true. */
+  public static final String LOST =
+      "its record is lost, including the reservations of the initiators";
+
+  private static final System.Logger LOG = System.getLogger(LunRecordAccessor.class.getName());
+
+  /**
+   * How long a command may wait before its initiator receives BUSY. The time is shorter than the
+   * initiator's own command timeout.
+   */
+  private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
+
+  /** The polling interval for changes that come with no notification. */
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
+  private static final String HELD_ELSEWHERE =
+      "another node does not release it, because a disk does not answer there or the"
+          + " node's death is not confirmed";
+  private static final String OTHER_CHANGE = "another change to it is still in progress";
+  private static final String OVER = "this node no longer serves it";
+
+  private final LunRecordReplica copy;
+  private final CommandQuiesceGate commands;
+  private final LunAdmissionGate gate;
+  private final boolean isAlone;
+  private final Env env;
+
+  /** A pure function that computes the new record from the current one. */
+  @FunctionalInterface
+  public interface Transition {
+    LunRecord of(LunRecord record) throws ScsiStatusException;
+  }
+
+  /** Creates the state over a gate that has not been started yet. */
+  protected LunRecordAccessor(LunRecordReplica copy, LunAdmissionGate gate) {
+    this.copy = copy;
+    this.commands = copy.commands();
+    this.gate = gate;
+    this.isAlone = gate.isAlone();
+    this.env = copy.env();
+  }
+
+  /**
+   * Opens the state of a unit that has one head at a time.
+   *
+   * @param identity the identity to use if the unit has no record
+   * @throws IOException if the store has a record that cannot be used, or cannot save a record
+   */
+  public static LunRecordAccessor open(LunRecordStore store, long identity, Env env)
+      throws IOException {
+    var copy = new LunRecordReplica(store, identity, env);
+    return open(copy, new SingleHeadLunAdmissionGate(copy));
+  }
+
+  /**
+   * Opens the state of a unit, so that this head starts serving the unit. The first head uses the
+   * stored record, without the non-persistent state of the previous head. See {@link
+   * LunAdmissionGate#begin}.
+   */
+  public static LunRecordAccessor open(LunRecordReplica copy, LunAdmissionGate gate)
+      throws IOException {
+    var state = new LunRecordAccessor(copy, gate);
+    boolean open = false;
+    try {
+      gate.begin(state::freeForHeads);
+      open = true;
+      return state;
+    } finally {
+      if (!open) {
+        state.close();
+      }
+    }
+  }
+
+  /** Returns a recent snapshot of the record, for reads on which no decision depends. */
+  public LunRecord record() {
+    return copy.record();
+  }
+
+  /**
+   * Returns whether this head admits commands, either immediately or once a change of the record
+   * has finished. The result says nothing about the other heads.
+   */
+  public boolean isServed() {
+    return copy.isKnown() && !copy.isStopped();
+  }
+
+  /**
+   * Returns whether the LUN record, which includes the initiators' reservations, is lost. No
+   * initiator can read or write while the record is lost.
+   */
+  public boolean isLost() {
+    return copy.isLost();
+  }
+
+  /** Returns the maximum size of the record in its store, in bytes. */
+  public int maxBytes() {
+    return copy.store().maxBytes();
+  }
+
+  /**
+   * Registers a listener that receives the old and the new record of each change, before any
+   * command is checked against the new record.
+   */
+  public void listen(BiConsumer<LunRecord, LunRecord> listener) {
+    copy.listen(listener);
+  }
+
+  /**
+   * Admits a command without waiting.
+   *
+   * @return the record that applies to the command until {@link #leave}, or null if the command has
+   *     to wait by calling {@link #enter}
+   */
+  public @Nullable LunRecord tryEnter() {
+    return commands.tryEnter() ? recordOrLeave() : null;
+  }
+
+  /**
+   * Returns the record for an admitted command. If this head may not serve the unit, cancels the
+   * admission and returns null. A sole head skips this check, because its medium refuses commands
+   * once the unit is closed.
+   */
+  private @Nullable LunRecord recordOrLeave() {
+    if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
+      commands.leave();
+      return null;
+    }
+    return copy.record();
+  }
+
+  /**
+   * Admits a command once the record is not being changed.
+   *
+   * @throws ScsiStatusException BUSY if the wait takes too long
+   */
+  public LunRecord enter() throws ScsiStatusException, InterruptedException {
+    LunRecord now = tryEnter();
+    return now == null ? enter(env.ticker().read() + BUSY_TIMEOUT_NANOS) : now;
+  }
+
+  private LunRecord enter(long deadline) throws ScsiStatusException, InterruptedException {
+    while (!copy.isStopped() && commands.enter(deadline)) {
+      LunRecord now = recordOrLeave();
+      if (now != null) {
+        return now;
+      }
+      if (isPast(deadline)) {
+        break;
+      }
+      env.sleep(POLL_INTERVAL);
+    }
+    throw busy(copy.isStopped() ? OVER : "this node does not serve it now");
+  }
+
+  /**
+   * Records that an admitted command has ended and will have no further effect. Any thread may call
+   * this method.
+   */
+  public void leave() {
+    commands.leave();
+  }
+
+  /**
+   * Changes the LUN record. When this method returns, the new record is durable, and no head still
+   * has device I/O in flight for a command that was admitted under an older record. The effects of
+   * the listeners are visible to all commands that are admitted later.
+   *
+   * @param to computes the next version from the current record while nothing else runs; an equal
+   *     result changes nothing, except for a reset
+   * @return the current record
+   * @throws ScsiStatusException if the transition throws it, or BUSY if the device does not
+   *     complete its commands; nothing has changed in these cases. The refusal may also come from
+   *     {@link LunAdmissionGate#failed}.
+   */
+  public LunRecord change(Change why, Transition to)
+      throws ScsiStatusException, InterruptedException {
+    long deadline = env.ticker().read() + BUSY_TIMEOUT_NANOS;
+    LunRecord seen = enter();
+    try {
+      if (seen.changed(why, to).equals(seen)) {
+        return seen; // A command that changes nothing must not block other commands.
+      }
+      // Check for a lost record while this command is still admitted. If the record were recovered
+      // first, the snapshot above would be out of date.
+      if (isLost()) {
+        throw busy(LOST);
+      }
+    } finally {
+      leave();
+    }
+    if (!copy.changes().take(deadline)) {
+      throw busy(OTHER_CHANGE);
+    }
+    try {
+      return changeInTurn(why, to, deadline);
+    } catch (IOException e) {
+      throw gate.failed(e);
+    } finally {
+      copy.changes().end();
+    }
+  }
+
+  private LunRecord changeInTurn(Change why, Transition to, long deadline)
+      throws ScsiStatusException, InterruptedException, IOException {
+    if (!gate.takeTurn(deadline)) {
+      throw busy(OTHER_CHANGE);
+    }
+    String obstacle = HELD_ELSEWHERE;
+    boolean exclusive = false;
+    try {
+      if (!isServed()) { // The unit stopped being served after this change began.
+        throw busy(copy.isStopped() ? OVER : LOST);
+      }
+      while (gate.takeExclusive(deadline)) {
+        exclusive = true;
+        // Check this first, because commands may be waiting for resources of a dead node, and the
+        // change must not wait for those commands.
+        boolean settled = gate.isSettled();
+        if (settled && commands.close()) {
+          try {
+            return copy.change(why, to);
+          } finally {
+            commands.open();
+          }
+        }
+        gate.releaseExclusive();
+        exclusive = false;
+        if (settled) {
+          obstacle = "a disk does not answer requests of this node";
+          if (!isPast(deadline)) {
+            commands.pauseBeforeRetry();
+          }
+        } else {
+          obstacle = "the takeover from a dead node is not complete yet";
+        }
+        if (!awaitTakeover(deadline)) {
+          break;
+        }
+      }
+      throw busy(obstacle);
+    } finally {
+      gate.endTurn(exclusive);
+    }
+  }
+
+  /**
+   * Waits until the takeover from dead nodes is complete. Returns false once the deadline has
+   * passed.
+   */
+  private boolean awaitTakeover(long deadline) throws InterruptedException, IOException {
+    while (!gate.isSettled() && !isPast(deadline)) {
+      env.sleep(POLL_INTERVAL);
+    }
+    return !isPast(deadline);
+  }
+
+  private boolean isPast(long deadline) {
+    return env.ticker().read() - deadline >= 0;
+  }
+
+  private static ScsiStatusException busy(String why) {
+    return new ScsiStatusException(ScsiStatus.BUSY, why);
+  }
+
+  /**
+   * Handles the end of a session whose commands have ended. The session's {@link
+   * SessionReservations} are released as soon as the record can be changed. This method does not
+   * block and cannot fail.
+   *
+   * @return a future that completes when the session's state is released or the unit is no longer
+   *     served
+   */
+  public CompletableFuture<Void> ended(NexusSession session) {
+    var why = new Change(Cause.HOLD, Optional.of(session));
+    LunRecord seen = record();
+    // This change only releases non-persistent state, which a restart would also release, so
+    // running commands need not be drained.
+    if (isAlone) {
+      copy.free(why, session);
+    } else if (!seen.without(session).equals(seen)) {
+      return CompletableFuture.runAsync(
+          () -> free(why, now -> now.without(session)), env::ioWhenPossible);
+    }
+    return CompletableFuture.completedFuture(null);
+  }
+
+  /** Releases the {@link SessionReservations} of the sessions on departed heads. */
+  private void freeForHeads(LongPredicate gone) {
+    LunRecord seen = record();
+    if (!seen.withoutHeads(gone).equals(seen)) {
+      var why = new Change(Cause.HOLD, Optional.empty());
+      env.ioWhenPossible(() -> free(why, now -> now.withoutHeads(gone)));
+    }
+  }
+
+  /** Changes the record, retrying until the change succeeds or the unit is no longer served. */
+  private void free(Change why, Transition to) {
+    while (!copy.isStopped()) {
+      try {
+        var _ = change(why, to);
+        return;
+      } catch (ScsiStatusException e) {
+        LOG.log(Level.DEBUG, "{0} will be retried: {1}", why, e.getMessage());
+      } catch (InterruptedException e) {
+        return; // The process is exiting.
+      }
+    }
+  }
+
+  /**
+   * Replaces a lost LUN record on all heads with a new record that has no reservations.
+   *
+   * @throws IOException if the record cannot be replaced now; the message gives the reason
+   */
+  public void renew() throws IOException {
+    gate.renew();
+  }
+
+  /** Rewrites the record if the store has lost it; see {@link LunRecordReplica#restore}. */
+  public boolean restore() throws IOException {
+    return copy.restore();
+  }
+
+  /**
+   * Adopts a newer record that was found on the array's disks. This method applies only to a unit
+   * with one head. No initiator has read or written under the old record, because the array was not
+   * available.
+   */
+  public void adoptNewer(LunRecord newer) throws IOException {
+    copy.continueWith(newer);
+  }
+
+  /**
+   * Stops serving the unit on this head; other heads may continue to serve it. The unit's sessions
+   * on this head must have ended.
+   */
+  @Override
+  public void close() {
+    gate.close();
+  }
+}

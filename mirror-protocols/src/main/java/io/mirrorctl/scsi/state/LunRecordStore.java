@@ -1,0 +1,72 @@
+package io.mirrorctl.scsi.state;
+
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * The persistent store for the record of one unit. Threading: may be used by one thread at a time.
+ */
+public interface LunRecordStore {
+
+  /**
+   * Returns the record that was saved last, or an empty result if none was saved or it is gone.
+   *
+   * @throws IOException if there is a record that cannot be read or parsed
+   */
+  Optional<LunRecord> load() throws IOException;
+
+  /**
+   * Returns whether a missing record counts as lost. If not, a missing record means either that the
+   * unit is new, or that an operator has removed the record and accepted the loss of all
+   * reservations.
+   */
+  default boolean canLose() {
+    return false;
+  }
+
+  /** Returns the maximum size of a record, in bytes. */
+  default int maxBytes() {
+    return Integer.MAX_VALUE;
+  }
+
+  /**
+   * Saves a record in place of the previous one. The record is durable when this method returns.
+   */
+  void save(LunRecord record) throws IOException;
+
+  /**
+   * Saves the next version of the record if its persistent state differs from the old version. If
+   * saving fails, the old version is kept. A store that other heads read overrides this method to
+   * save every version.
+   */
+  default void replace(LunRecord old, LunRecord next) throws IOException {
+    if (next.persistentState().equals(old.persistentState())) {
+      return;
+    }
+    try {
+      save(next);
+    } catch (IOException e) { // The new version may have been saved despite the failure.
+      // Nothing can be saved while the interrupt flag is set.
+      boolean interrupted = Thread.interrupted();
+      try {
+        save(old);
+      } catch (IOException again) {
+        e.addSuppressed(again);
+      } finally {
+        if (interrupted) {
+          Thread.currentThread().interrupt();
+        }
+      }
+      throw e;
+    }
+  }
+
+  /** Saves a record unless one exists, and returns whether it did so. */
+  default boolean restore(LunRecord record) throws IOException {
+    if (load().isPresent()) {
+      return false;
+    }
+    save(record);
+    return true;
+  }
+}

@@ -1,0 +1,115 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+
+/**
+ * The {@link LunAdmissionGate} of a unit that only one head serves at a time. This implementation
+ * grants every request immediately.
+ */
+public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
+  private static final System.Logger LOG =
+      System.getLogger(SingleHeadLunAdmissionGate.class.getName());
+
+  private final LunRecordReplica copy;
+  private final LunRecordStore store;
+
+  public SingleHeadLunAdmissionGate(LunRecordReplica copy) {
+    this.copy = copy;
+    this.store = copy.store();
+  }
+
+  @Override
+  public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
+    start(!store.canLose());
+  }
+
+  @Override
+  public void renew() throws IOException {
+    copy.changes().take();
+    try {
+      if (copy.isLost()) {
+        start(true); // The record may have been restored in the meantime.
+      }
+    } finally {
+      copy.changes().end();
+    }
+  }
+
+  /**
+   * Starts serving the unit with the stored record, without the non-persistent state of the
+   * previous head.
+   */
+  private void start(boolean mayBeNew) throws IOException {
+    Optional<LunRecord> found = store.load();
+    if (found.isEmpty()) {
+      if (!mayBeNew) {
+        copy.markLost();
+        return;
+      }
+      store.save(copy.record());
+    }
+    copy.drain();
+    copy.serve(found.map(LunRecord::started).orElse(copy.record()));
+  }
+
+  @Override
+  public boolean isAlone() {
+    return true;
+  }
+
+  @Override
+  public boolean hasLease() {
+    return true;
+  }
+
+  @Override
+  public boolean takeTurn(long deadline) {
+    return true;
+  }
+
+  @Override
+  public boolean takeExclusive(long deadline) {
+    return true;
+  }
+
+  @Override
+  public boolean isSettled() {
+    return true;
+  }
+
+  @Override
+  public void releaseExclusive() {}
+
+  @Override
+  public void endTurn(boolean exclusive) {}
+
+  /**
+   * Returns the refusal for a change that could not be stored. The store contains the old record
+   * again, so the unit keeps running with that record.
+   */
+  @Override
+  public ScsiStatusException failed(IOException why) {
+    LOG.log(
+        Level.ERROR,
+        "a change to a LUN was refused because it could not be stored: {0}",
+        why.toString());
+    return new CheckCondition(Sense.INTERNAL_FAILURE);
+  }
+
+  /**
+   * Closes the gate without waiting for running commands, because no other head is waiting for
+   * them.
+   */
+  @Override
+  public void close() {
+    copy.end();
+    copy.markPossiblyStale();
+  }
+}

@@ -1,0 +1,360 @@
+package io.mirrorctl.ha.link;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.dlm.zookeeper.TcpProxy;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
+import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.nbd.Certificates;
+import io.mirrorctl.net.Endpoint;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.Queue;
+import java.util.Random;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests two heads that connect to each other. */
+class InterlinkConnectionManagerTest {
+  @TempDir static Path dir;
+  private static Certificates certificates;
+
+  private TestHead first;
+  private TestHead second;
+  private TcpProxy wire;
+
+  @BeforeAll
+  static void makeCertificates() throws Exception {
+    certificates = new Certificates(dir, "n1");
+    certificates.sign("n1", "ec", "DNS:n1");
+    certificates.sign("n2", "ec", "DNS:n2");
+  }
+
+  @BeforeEach
+  void start() throws IOException {
+    first = new TestHead(1, certificates);
+    second = new TestHead(2, certificates);
+    wire = new TcpProxy(second.link.address().toString());
+    second.meet(first);
+    first.meet(second, (Endpoint.Tcp) Endpoint.parse(wire.connectString()));
+  }
+
+  @AfterEach
+  void close() throws IOException {
+    first.close();
+    second.close();
+    wire.close();
+  }
+
+  /**
+   * Keeps the link from timing out. Pings queue behind earlier data, which can take seconds on a
+   * busy machine.
+   */
+  private void keepConnected() {
+    for (TestHead head : List.of(first, second)) {
+      InterlinkSession _ = head.connected();
+      head.stopClock();
+    }
+  }
+
+  private static byte[] bytes(int length) {
+    byte[] bytes = new byte[length];
+    new Random(length).nextBytes(bytes);
+    return bytes;
+  }
+
+  @Test
+  void messagesArriveInOrderWhileDataIsInFlight() {
+    keepConnected();
+    InterlinkSession there = second.connected();
+    InterlinkSession here = first.connected();
+    ByteBuffer room = ByteBuffer.allocateDirect(1 << 20);
+    RemoteBufferHandle loan = there.lend(room, Access.WRITE);
+    byte[] data = bytes(1 << 20);
+    var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
+
+    assertThat(here.push(ByteBuffer.wrap(data), loan.place(), ended::add))
+        .isEqualTo(InterlinkRequestResult.WAIT);
+    for (int i = 0; i < 500; i++) {
+      byte content = (byte) i;
+      assertThat(here.send(i, message -> message.put(content)))
+          .isEqualTo(InterlinkRequestResult.SUCCESS);
+    }
+
+    await().until(() -> second.events.size() == 501 && !ended.isEmpty());
+    assertThat(second.events.subList(1, 501))
+        .isEqualTo(
+            IntStream.range(0, 500).mapToObj(i -> "message %d %d".formatted(i, (byte) i)).toList());
+    assertThat(ended).containsExactly(InterlinkRequestResult.SUCCESS);
+    assertThat(room).isEqualTo(ByteBuffer.wrap(data));
+  }
+
+  @Test
+  void anotherThreadKeepsReadingWhileOneIsBlockedByItsWork() {
+    keepConnected();
+    var disk = new CountDownLatch(1);
+    second.work = () -> Uninterruptibles.awaitUninterruptibly(disk);
+    InterlinkSession here = first.connected();
+    for (int i = 1; i <= 3; i++) {
+      int number = i;
+      assertThat(here.send(i, message -> message.put((byte) number)))
+          .isEqualTo(InterlinkRequestResult.SUCCESS);
+      await().until(() -> second.receivedCount(number) == 1);
+    }
+
+    disk.countDown();
+    assertThat(here.send(4, message -> message.put((byte) 4)))
+        .isEqualTo(InterlinkRequestResult.SUCCESS);
+    await().until(() -> second.receivedCount(4) == 1);
+    assertThat(second.events).hasSize(5).doesNotContain("down");
+  }
+
+  /** A second report would close the next connection. */
+  @Test
+  void theDisconnectIsReportedOnceWhenARelievedThreadFails() throws IOException {
+    var disk = new CountDownLatch(1);
+    var isHeld = new AtomicBoolean();
+    second.work =
+        () -> {
+          if (!isHeld.getAndSet(true)) {
+            Uninterruptibles.awaitUninterruptibly(disk);
+            throw new IllegalStateException("as the test wants it");
+          }
+        };
+    InterlinkSession here = first.connected();
+    assertThat(here.send(1, _ -> {})).isEqualTo(InterlinkRequestResult.SUCCESS);
+    await().untilTrue(isHeld);
+    assertThat(here.send(2, _ -> {})).isEqualTo(InterlinkRequestResult.SUCCESS);
+    await().until(() -> second.receivedCount(0) == 2); // Another thread has read the message.
+
+    disk.countDown();
+    await().until(() -> second.events.contains("down"));
+    second.close();
+
+    assertThat(Collections.frequency(second.events, "down"))
+        .isEqualTo(Collections.frequency(second.events, "up"));
+  }
+
+  /**
+   * If each blocked writer also blocked a reader, the other head would receive nothing for a while.
+   */
+  @Tag("slow")
+  @Test
+  void aDiskThatHoldsEachWriterHoldsOnlyOneReader() {
+    keepConnected();
+    var disk = new CountDownLatch(1);
+    var held = new AtomicInteger();
+    second.work =
+        () -> {
+          held.incrementAndGet();
+          Uninterruptibles.awaitUninterruptibly(disk);
+        };
+    InterlinkSession here = first.connected();
+    ByteBuffer data = ByteBuffer.allocate(InterlinkFrameHeader.PIECE_BYTES);
+    for (int i = 1; i <= 10; i++) {
+      int sent = i;
+      assertThat(here.sendInline(i, message -> message.put((byte) 7), data, () -> {}))
+          .isEqualTo(InterlinkRequestResult.SUCCESS);
+      await().until(() -> held.get() == sent);
+    }
+
+    disk.countDown();
+    assertThat(second.events).hasSize(11).doesNotContain("down");
+    assertThat(second.readers.subList(1, 10)).containsOnly(second.readers.get(1));
+  }
+
+  @Test
+  void dataOfEachLengthArePushedAndPulledWhole() {
+    keepConnected();
+    InterlinkSession there = second.connected();
+    InterlinkSession here = first.connected();
+    for (int length : new int[] {1, 511, 65_535, 65_536, 65_537, 3 * 65_536 + 9}) {
+      byte[] data = bytes(length);
+      ByteBuffer room = ByteBuffer.allocate(length + 10).position(3);
+      var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
+      RemoteBufferHandle source = there.lend(ByteBuffer.wrap(data), Access.READ);
+
+      here.pull(source.place(), room.slice(3, length), ended::add);
+      await().until(() -> !ended.isEmpty());
+      assertThat(room.slice(3, length)).isEqualTo(ByteBuffer.wrap(data));
+      assertThat(room.get(2) + room.get(length + 3)).isZero();
+
+      ByteBuffer back = ByteBuffer.allocate(length + 10);
+      RemoteBufferHandle target = there.lend(back, Access.WRITE);
+      here.push(ByteBuffer.wrap(data), target.place().part(5, length), ended::add);
+      await().until(() -> ended.size() == 2);
+      assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
+      assertThat(back.getInt(0) + back.getInt(length + 6)).isZero();
+      assertThat(ended).containsOnly(InterlinkRequestResult.SUCCESS);
+      source.end();
+      target.end();
+    }
+  }
+
+  @Test
+  void memoryThatWasTakenBackStaysAsItIs() {
+    keepConnected();
+    InterlinkSession there = second.connected();
+    InterlinkSession here = first.connected();
+    ByteBuffer room = ByteBuffer.allocate(1000);
+    RemoteBufferHandle read = there.lend(room, Access.READ);
+    RemoteBufferHandle written = there.lend(room, Access.WRITE);
+    read.end();
+    written.end();
+    ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
+    List<RemoteBufferHandle> others = new ArrayList<>();
+    for (int i = 0; i < InterlinkSession.BUFFERS; i++) {
+      others.add(there.lend(next, Access.WRITE));
+    }
+    var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
+
+    here.push(ByteBuffer.wrap(bytes(1000)), written.place(), ended::add);
+    here.pull(read.place(), ByteBuffer.allocate(1000), ended::add);
+
+    await().until(() -> ended.size() == 2);
+    assertThat(ended).containsOnly(InterlinkRequestResult.ERROR);
+    assertThat(room).isEqualTo(ByteBuffer.allocate(1000));
+    assertThat(next).isEqualTo(ByteBuffer.allocate(1000));
+    assertThat(there.lend(room, Access.READ)).isNull();
+    assertThat(there.push(room, written.place(), ended::add))
+        .isEqualTo(InterlinkRequestResult.BUSY);
+    others.forEach(RemoteBufferHandle::end);
+  }
+
+  @Test
+  void anInvalidMessageIsNotSent() {
+    InterlinkSession here = first.connected();
+    var place = new Region(0, 1, 0, 100);
+
+    assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {}))
+        .isEqualTo(InterlinkRequestResult.INVALID);
+    assertThat(here.pull(new Region(0, 1, 0, 0), ByteBuffer.allocate(0), _ -> {}))
+        .isEqualTo(InterlinkRequestResult.INVALID);
+  }
+
+  @Test
+  void aHeadThatReachesForWhatItWasNotLentIsDisconnected() {
+    var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
+    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
+    Region lent = loan.place();
+
+    for (Region wrong :
+        List.of(
+            lent, // This buffer was lent for reading, not for writing.
+            new Region(lent.buffer(), lent.use() + 1, 0, 100),
+            new Region(InterlinkSession.BUFFERS, 1, 0, 100),
+            new Region(-1, 1, 0, 100))) {
+      InterlinkSession before = first.connected();
+      before.push(ByteBuffer.allocate(100), wrong, ended::add);
+      await().until(() -> !before.equals(first.session));
+      lent = second.connected().lend(ByteBuffer.allocate(100), Access.READ).place();
+    }
+
+    assertThat(ended).hasSize(4).containsOnly(InterlinkRequestResult.DISCONNECTED);
+  }
+
+  @Test
+  void pendingTransfersCompleteOnceBeforeABrokenLinkIsDown() {
+    InterlinkSession there = second.connected();
+    InterlinkSession here = first.connected();
+    ByteBuffer source = ByteBuffer.allocate(8 << 20);
+    Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
+    List<Integer> endedAtDown = new ArrayList<>();
+    int begun = 0;
+    for (int i = 0; i < 50; i++) {
+      RemoteBufferHandle loan = there.lend(source, Access.READ);
+      InterlinkRequestResult answer =
+          here.pull(
+              loan.place(),
+              ByteBuffer.allocate(8 << 20),
+              how -> {
+                ended.add(how);
+                endedAtDown.add(first.events.indexOf("down"));
+              });
+      begun += answer == InterlinkRequestResult.WAIT ? 1 : 0;
+    }
+
+    wire.cut();
+
+    await().until(() -> first.events.contains("down"));
+    assertThat(ended).hasSize(begun).contains(InterlinkRequestResult.DISCONNECTED);
+    assertThat(endedAtDown).containsOnly(-1);
+    assertThat(here.send(1, _ -> {})).isEqualTo(InterlinkRequestResult.DISCONNECTED);
+    assertThat(here.push(ByteBuffer.allocate(1), new Region(0, 1, 0, 1), ended::add))
+        .isEqualTo(InterlinkRequestResult.DISCONNECTED);
+    assertThat(ended).hasSize(begun);
+    wire.restore();
+    assertThat(first.connected()).isNotEqualTo(here);
+  }
+
+  @Test
+  void aSilentLinkIsDownAndComesBack() {
+    InterlinkSession before = first.connected();
+    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
+
+    wire.hold(); // More data is in flight than the sockets can buffer.
+    before.push(ByteBuffer.allocate(32 << 20), loan.place(), ended::add);
+    await().until(() -> first.events.contains("down") && second.events.contains("down"));
+    assertThat(ended).containsExactly(InterlinkRequestResult.DISCONNECTED);
+    await().untilAsserted(() -> assertThat(first.trouble()).startsWith("no answer for "));
+    wire.restore();
+
+    assertThat(first.connected()).isNotEqualTo(before);
+    await().untilAsserted(() -> assertThat(second.events).endsWith("up"));
+    assertThat(second.link.status().up()).isTrue();
+  }
+
+  @Test
+  void ageIsCountedFromThePingThatTheOtherHeadHadHeard() {
+    InterlinkSession there = second.connected();
+    InterlinkSession here = first.connected();
+    long before = System.nanoTime();
+    long known = there.lastReceivedPing();
+
+    await().until(() -> there.lastReceivedPing() > known + 1);
+    long mark = there.lastReceivedPing();
+
+    assertThat(here.nanosSince(mark)).isBetween(0L, System.nanoTime() - before);
+    assertThat(here.nanosSince(known)).isGreaterThan(here.nanosSince(mark));
+    assertThat(here.nanosSince(mark + 100)).isEqualTo(Long.MAX_VALUE);
+    assertThat(here.nanosSince(-1)).isEqualTo(Long.MAX_VALUE);
+  }
+
+  @Test
+  void aHeadThatLeavesSaysSo() throws IOException {
+    assertThat(second.connected()).isNotNull();
+    assertThat(first.connected()).isNotNull();
+
+    first.link.close();
+
+    await()
+        .untilAsserted(
+            () -> assertThat(second.trouble()).isEqualTo("the other head closed the connection"));
+    assertThat(first.events).containsExactly("up", "down");
+    await().untilAsserted(() -> assertThat(second.events).containsExactly("up", "down"));
+  }
+
+  @Test
+  void aLinkEndsWhenAnotherHeadIsDue() {
+    assertThat(first.connected()).isNotNull();
+    first.other = Optional.of(TestHead.peer(3));
+    await().until(() -> first.events.contains("down") && second.events.contains("down"));
+  }
+}

@@ -1,0 +1,160 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A simulation scenario that crashes all hosts during or after a membership change, and then
+ * restarts one host with a single disk and {@code --run}.
+ *
+ * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk
+ * with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale.
+ * Both expectations are derived from the contents of the disks, not from the cluster's record in
+ * ZooKeeper.
+ */
+final class AllHostsCrashScenario {
+  /** The time after which all sessions have expired and all requests have reached the disks. */
+  private static final Duration DOWNTIME = Duration.ofSeconds(3);
+
+  private static final Duration CHANGE_TIME = Duration.ofMillis(300);
+  private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
+
+  private final SimulatedCluster world;
+  private final Simulation simulation;
+  private final Consumer<SimulatedHost> failMember;
+  private boolean crashAtCommit;
+
+  /**
+   * Creates the scenario.
+   *
+   * @param failMember simulates an operator who fails an arbitrary member from the given host
+   */
+  AllHostsCrashScenario(SimulatedCluster world, Consumer<SimulatedHost> failMember) {
+    this.world = world;
+    this.simulation = world.simulation();
+    this.failMember = failMember;
+    world.servers().onCommit(this::committed);
+  }
+
+  private void committed(SimulatedZooKeeper.Done commit) {
+    if (crashAtCommit && commit.ops().stream().anyMatch(op -> op.path().startsWith("/in-sync/"))) {
+      crashAtCommit = false;
+      world.trace().log("FAULT: all hosts crash at the commit of the in-sync record");
+      simulation.after(Duration.ZERO, this::crashAll);
+    }
+  }
+
+  /** Runs one blackout. All hosts are running again when this returns. */
+  void run() {
+    SimulatedZooKeeperBackup backup =
+        simulation.random().nextInt(3) == 0 ? backUpWhileDegraded() : null;
+    crashAroundChange();
+    recover(backup);
+    world.hosts().forEach(SimulatedHost::restart);
+  }
+
+  private SimulatedZooKeeperBackup backUpWhileDegraded() {
+    world.await("the array is whole before a backup", world::isInSyncOnAllNodes);
+    failMember.accept(any(world.hosts()));
+    simulation.run(CHANGE_TIME);
+    return new SimulatedZooKeeperBackup(world.servers());
+  }
+
+  private void crashAroundChange() {
+    world.await("the array is whole before a blackout", world::isInSyncOnAllNodes);
+    switch (simulation.random().nextInt(3)) {
+      case 0 -> crashAtCommit = true;
+      case 1 -> world.moments().await(Optional.empty(), Moment.CHANGE, 1, _ -> crashAll());
+      default -> simulation.after(CHANGE_TIME, this::crashAll);
+    }
+    failMember.accept(any(world.hosts()));
+    await("all hosts have crashed", this::areAllDown);
+    simulation.run(DOWNTIME);
+  }
+
+  private void recover(@Nullable SimulatedZooKeeperBackup backup) {
+    if (backup == null) {
+      checkStaleDisks();
+    } else {
+      world.trace().log("FAULT: ZooKeeper is restored from a backup");
+      backup.restore();
+    }
+    if (simulation.random().nextInt(4) == 0) {
+      return; // All disks return together.
+    }
+    SharedDisk current = any(world.bitmaps().inSync());
+    crashAtCommit = simulation.random().nextInt(4) == 0;
+    Optional<String> refusal = startFrom(current);
+    crashAtCommit = false;
+    Invariant.check(
+        refusal.isEmpty(),
+        "I9: %s is current and was refused: %s",
+        current.name(),
+        refusal.orElse(""));
+    checkStaleDisks();
+  }
+
+  private void checkStaleDisks() {
+    for (SharedDisk disk : world.disks()) {
+      if (lacksWrites(disk)) {
+        Invariant.check(
+            startFrom(disk).isPresent(),
+            "I1: the array started from %s, which lacks acknowledged writes",
+            disk.name());
+      }
+    }
+  }
+
+  private boolean lacksWrites(SharedDisk disk) {
+    try {
+      world
+          .oracle()
+          .checkMember(
+              0, disk.storage().peek(SimulatedCluster.DATA, 512 * SimulatedCluster.ARRAY_SECTORS));
+      return false;
+    } catch (AssertionError _) {
+      return true;
+    }
+  }
+
+  /**
+   * Starts the array on one host from this disk alone, and then crashes the host. Returns the
+   * reason if the start was refused.
+   */
+  private Optional<String> startFrom(SharedDisk disk) {
+    SimulatedHost host = any(world.hosts());
+    world.trace().log("%s returns with only %s", host.toString(), disk.name());
+    host.restartWithOnly(disk);
+    host.beginToServe();
+    await(
+        "the start succeeds or fails",
+        () -> host.hasServed() || host.refusal().isPresent() || areAllDown());
+    Optional<String> refusal = host.refusal();
+    crashAll();
+    simulation.run(DOWNTIME);
+    return refusal;
+  }
+
+  private void crashAll() {
+    world.hosts().stream().filter(host -> !host.process().isKilled()).forEach(SimulatedHost::crash);
+  }
+
+  private boolean areAllDown() {
+    return world.hosts().stream().allMatch(host -> host.process().isKilled());
+  }
+
+  private void await(String what, BooleanSupplier condition) {
+    Invariant.check(
+        simulation.runUntil(condition, START_TIMEOUT), "I9: timed out waiting until %s", what);
+  }
+
+  private <T> T any(List<T> all) {
+    return all.get(simulation.random().nextInt(all.size()));
+  }
+}

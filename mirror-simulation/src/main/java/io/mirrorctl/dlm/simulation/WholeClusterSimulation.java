@@ -1,0 +1,72 @@
+package io.mirrorctl.dlm.simulation;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * The runner of whole-cluster simulations, each of which is determined by a seed. Nodes with the
+ * production code, disks, servers and clients all run in one thread and in virtual time, and faults
+ * are injected at critical moments. Several runs may execute concurrently if the nodes do not log,
+ * because a logger has a lock that all runs would share.
+ *
+ * <p>A seed produces the same run in every process. The production code must therefore not depend
+ * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
+ * not override {@code hashCode}. All waits in the production code must take their time from {@link
+ * io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
+ */
+public final class WholeClusterSimulation {
+  private WholeClusterSimulation() {}
+
+  /**
+   * The result of one simulation run.
+   *
+   * @param profile the scenario of the run
+   * @param steps the number of events that were executed
+   * @param time the virtual time that the run took
+   * @param hash a hash of the trace, which is equal for identical runs
+   * @param finding the violation that the run found, if any
+   */
+  public record RunResult(
+      SimulationProfile profile,
+      long seed,
+      long steps,
+      int faults,
+      Duration time,
+      long hash,
+      Optional<Throwable> finding) {}
+
+  /** Runs one simulation. */
+  public static RunResult run(SimulationProfile profile, long seed) {
+    var simulation = new Simulation(seed);
+    return run(profile, simulation, SimulationEventTrace.hashOnly(simulation));
+  }
+
+  /** Runs one simulation and passes a line of text for each traced event to the reader. */
+  public static RunResult run(SimulationProfile profile, long seed, Consumer<String> reader) {
+    var simulation = new Simulation(seed);
+    return run(profile, simulation, SimulationEventTrace.readBy(simulation, reader));
+  }
+
+  private static RunResult run(
+      SimulationProfile profile, Simulation simulation, SimulationEventTrace trace) {
+    Optional<Throwable> finding = Optional.empty();
+    var world = new SimulatedCluster(profile, simulation, trace);
+    try {
+      world.begin();
+      world.injectFaults();
+      world.end();
+    } catch (Error | RuntimeException | IOException e) {
+      finding = Optional.of(e);
+    }
+    return new RunResult(
+        profile,
+        simulation.seed(),
+        simulation.events(),
+        world.faults(),
+        simulation.time(),
+        trace.hash(),
+        finding);
+  }
+}
