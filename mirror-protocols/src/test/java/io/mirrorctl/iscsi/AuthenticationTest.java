@@ -254,7 +254,7 @@ class AuthenticationTest {
   @Test
   void aLoginWithoutACommonAlgorithmOrMethodFails() {
     dialog.say(SECURITY, names("AuthMethod=CHAP")).say(SECURITY, "CHAP_A=3");
-    assertFailed("no algorithm");
+    assertFailed("no CHAP algorithm");
 
     dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
     dialog.say(SECURITY, names("AuthMethod=KRB5,None"));

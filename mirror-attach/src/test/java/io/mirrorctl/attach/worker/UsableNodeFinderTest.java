@@ -69,7 +69,7 @@ class UsableNodeFinderTest {
                     reason -> {
                       throw new IllegalStateException(reason);
                     }))
-        .hasMessageContaining("and had " + 2 * BYTES);
+        .hasMessageContaining("instead of " + 2 * BYTES);
   }
 
   @Test

@@ -267,9 +267,9 @@ class NbdDeviceRequestTest extends FakeServerSetup {
   @Test
   void anExportThatCannotBeFlushedIsForReadingOnly() throws Exception {
     server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_SEND_FLUSH;
-    refuses(IoFailure.NOT_SUPPORTED, "no flush", NbdClientConfig.DEFAULT);
+    refuses(IoFailure.NOT_SUPPORTED, "not support flush", NbdClientConfig.DEFAULT);
     server.flags = FakeServer.ALL_FLAGS & ~NbdProtocolConstants.FLAG_HAS_FLAGS;
-    refuses(IoFailure.NOT_SUPPORTED, "no flush", NbdClientConfig.DEFAULT);
+    refuses(IoFailure.NOT_SUPPORTED, "not support flush", NbdClientConfig.DEFAULT);
     server.flags = NbdProtocolConstants.FLAG_HAS_FLAGS;
     connect(READ_ONLY);
     assertThat(read(1)).isZero();

@@ -293,10 +293,10 @@ class SessionTerminationTest {
         assertThat(old).isNotDone();
         assertThat(sessions(device).abandon(lost)).isTrue();
 
-        assertThatThrownBy(old::get).hasMessageContaining("another node does");
+        assertThatThrownBy(old::get).hasMessageContaining("another node can");
         write(other, 2).get();
         host.plugIn();
-        assertThatThrownBy(write(device, 3)::get).hasMessageContaining("another node does");
+        assertThatThrownBy(write(device, 3)::get).hasMessageContaining("another node can");
       }
     }
     assertThat(disk.peek(0, BLOCK)).isEqualTo(block(2));
