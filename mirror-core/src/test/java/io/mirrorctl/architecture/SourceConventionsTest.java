@@ -49,8 +49,8 @@ class SourceConventionsTest {
         Pattern.compile("var _ =\\s[^;{>]*?\\.(thenAccept|thenRun|whenComplete)\\(");
 
     assertThat(inMainSources(source -> discarded.matcher(source).results().map(MatchResult::group)))
-        .as("use Background.onSuccess or Background.onCompletion, which log a failed callback")
-        .allMatch(found -> found.startsWith("Background.java: "))
+        .as("use BackgroundTasks.onSuccess or BackgroundTasks.onCompletion, which log a failed callback")
+        .allMatch(found -> found.startsWith("BackgroundTasks.java: "))
         .hasSize(2);
   }
 

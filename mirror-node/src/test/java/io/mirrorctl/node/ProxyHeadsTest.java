@@ -75,7 +75,7 @@ class ProxyHeadsTest {
       try (PlainInitiator byB = PlainInitiator.loginPatiently(b.awaitPortal())) {
         await().until(() -> !a.node.ask(new NodeRequest.Targets()).getFirst().sessions().isEmpty());
         assertThatThrownBy(() -> a.node.ask(new NodeRequest.Stop("vol")))
-            .hasMessageContaining("vol is not stopped")
+            .hasMessageContaining("vol cannot be stopped")
             .hasMessageContaining("(at b) may be using it");
         byB.write(3, 1);
       }

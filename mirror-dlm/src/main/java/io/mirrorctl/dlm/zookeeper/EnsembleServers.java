@@ -157,7 +157,7 @@ final class EnsembleServers {
     if (!servers.equals(used)) {
       LOG.log(
           Level.WARNING,
-          "ZooKeeper''s servers are now {0}; before this process starts again, configure them in place of {1}",
+          "ZooKeeper''s servers are now {0}; before you restart this process, replace {1} with them in its configuration",
           servers,
           configured);
       try {

@@ -143,7 +143,7 @@ final class LunLabelUpdater {
     if (foreignLabel.isPresent()) {
       LOG.log(
           Level.ERROR,
-          "{0} is not served, as it was {1}: {2}",
+          "{0} is not served because its label says that it was {1}: {2}",
           lun.array(),
           foreignLabel.get(),
           TargetStatus.foreign(target, lun.number(), lun.array()));

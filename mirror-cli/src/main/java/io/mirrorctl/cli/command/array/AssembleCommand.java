@@ -110,7 +110,7 @@ public final class AssembleCommand extends NodeSubcommand {
   private ExitCode scan(Console console) throws IOException, InterruptedException {
     if (name.isPresent() || remember || run || readOnly || force || coherent) {
       throw usage(
-          "--scan takes no array and none of its options; set them in the node's"
+          "--scan accepts neither an array nor array options; set them in the node's"
               + " configuration file");
     }
     DiskScanResult result = ask(console, new NodeRequest.Scan());

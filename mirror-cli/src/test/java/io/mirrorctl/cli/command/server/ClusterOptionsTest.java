@@ -33,7 +33,7 @@ class ClusterOptionsTest {
           --cluster c --zookeeper h:1 --fence reboot                   | --fence takes exec:CMD
           --cluster c --zookeeper h:1 --arbiter exec:                  | --arbiter takes exec:CMD
           --arbiter exec:true                                          | without --cluster
-          --cluster c --zookeeper h:1 --zookeeper-listen h:1           | for --embedded-zookeeper only
+          --cluster c --zookeeper h:1 --zookeeper-listen h:1           | requires --embedded-zookeeper
           --cluster c --zookeeper h:1 --zookeeper-tls-key k.pem        | need --zookeeper-tls-ca
           --cluster c --embedded-zookeeper d --zookeeper-user f        | neither users nor TLS
           --cluster c --embedded-zookeeper d --zookeeper-listen h      | takes HOST:PORT

@@ -135,7 +135,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     if (host.isPresent() && !isInUseElsewhere(array)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("%1$s is not stopped: %2$s has it attached, and a file system on that host"
+          ("%1$s cannot be stopped: %2$s has it attached, and a file system on that host"
                   + " would hang; first run on %2$s: mirrorctl detach %1$s. If %2$s is dead, try"
                   + " again in 10 s")
               .formatted(name, host.get()));
