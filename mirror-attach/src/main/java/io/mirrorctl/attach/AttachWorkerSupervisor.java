@@ -19,14 +19,15 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps one worker process running for an attached device.
+ * A supervisor that keeps one worker process running for an attached device.
  *
- * <p>The supervisor process holds the descriptor on which the kernel sends requests, so requests
- * wait while there is no worker. The descriptor is the supervisor's standard input, because Java
- * passes only the standard streams to a child process.
+ * <p>The kernel sends requests through a file descriptor. The supervisor process keeps the
+ * descriptor open, so requests wait if no worker is running. The descriptor is the supervisor's
+ * standard input, because Java passes only the standard streams to a child process.
  *
- * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new
- * worker first, so an installed version that fails to start never interrupts the device.
+ * <p>A new worker must not serve requests until the previous worker has exited. A reload starts the
+ * new worker before it stops the old worker. The device therefore keeps working if the installed
+ * version fails to start.
  *
  * <p>Threading: any thread.
  */
@@ -64,7 +65,10 @@ final class AttachWorkerSupervisor implements Closeable {
 
   private volatile @Nullable WorkerProcess current;
 
-  /** A new worker that a reload has started and that waits for the current worker to exit. */
+  /**
+   * The standby worker, which a reload has started. The standby worker waits for the current worker
+   * to exit.
+   */
   @GuardedBy("this")
   private @Nullable WorkerProcess standby;
 
@@ -142,8 +146,8 @@ final class AttachWorkerSupervisor implements Closeable {
   }
 
   /**
-   * Starts a replacement worker. Alternates between the last worker's version and the installed
-   * version until a worker starts.
+   * Starts a replacement worker, and retries until a worker starts. The attempts alternate between
+   * the installed version and the version that the previous worker ran.
    *
    * @return the delay before the next restart
    */

@@ -28,17 +28,17 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * The state of an array that is attached on this host, as recorded in a file by the attachment's
- * process. The file remains if that process is killed.
+ * The recorded state of an array that is attached on this host. The attachment's process writes the
+ * state to a file. The file remains if the process is killed.
  *
  * @param process the ID and start time of the process
  * @param device the block device, or empty if the device has already been removed but some writes
  *     are not yet durable
- * @param node the node through which the array is reached, or the most recently used node while
- *     there is no connection
+ * @param node the node that serves the array to this host; if there is no connection, the most
+ *     recently used node
  * @param trouble the reason for the reported state, or an empty string if there is no problem
  * @param reported the state that the process recorded last
- * @param since the time at which that state began
+ * @param since the time at which the reported state began
  */
 public record AttachedArray(
     String name,
@@ -149,8 +149,8 @@ public record AttachedArray(
   }
 
   /**
-   * Returns a copy without the device if another program has disconnected it, because the kernel
-   * may have reassigned that device.
+   * Returns a copy of this record that omits the block device if another program has disconnected
+   * the device. The kernel may have reassigned a disconnected device.
    */
   AttachedArray withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
@@ -299,8 +299,8 @@ public record AttachedArray(
   }
 
   /**
-   * Makes all data that the kernel has cached for the device durable. Child processes perform the
-   * sync, because a process that waits for a device that it serves itself cannot be killed.
+   * Flushes the kernel's cached data for the device to durable storage. Child processes perform the
+   * sync, because a process cannot be killed while it waits for a device that it serves itself.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {
@@ -362,7 +362,7 @@ public record AttachedArray(
   /**
    * Waits until the array's requests are being served.
    *
-   * @throws CommandException if the requests are still stalled after the time that a failover takes
+   * @throws CommandException if the requests remain stalled for longer than a failover takes
    */
   static void awaitNode(String name, StallCheck trouble, Env env)
       throws IOException, InterruptedException {
@@ -393,8 +393,8 @@ public record AttachedArray(
   }
 
   /**
-   * Waits for the attachment's process to exit. That process does not exit while the device is in
-   * use.
+   * Waits for the attachment's process to exit. The attachment's process keeps running as long as
+   * the device is in use.
    */
   private void awaitEnd(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {

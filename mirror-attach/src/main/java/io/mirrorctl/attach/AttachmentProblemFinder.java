@@ -31,9 +31,9 @@ public final class AttachmentProblemFinder {
   }
 
   /**
-   * Returns the attachment problems that the given node reports. The host's main node reports all
-   * attachments, because an attachment can be waiting while no node runs its array. Any other node
-   * reports only the attachments of its own arrays.
+   * Returns the attachment problems that the given node reports. The host's main node reports the
+   * problems of all attachments, because an attachment may be waiting for an array that no node
+   * runs. Each other node reports only on attachments of the arrays that it runs.
    */
   static List<Problem> find(
       List<AttachmentStatus> attachments,

@@ -38,7 +38,8 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Provides an array as a block device on this host for as long as this process runs.
+ * An attachment that provides an array as a block device on this host. The device works for as long
+ * as this process runs.
  *
  * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
  * process serves the device's requests and can be replaced at any time ({@link
@@ -60,8 +61,8 @@ public final class BlockDeviceAttachment implements Closeable {
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   /**
-   * How long programs that use the device can delay a shutdown. systemd kills such programs after
-   * 90 s.
+   * The maximum time that a shutdown waits for programs to stop using the device. During a
+   * shutdown, systemd kills the remaining programs after 90 s.
    */
   private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
 
@@ -106,7 +107,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> watch = Optional.empty();
 
-  /** The last size to which the kernel refused to grow the device. */
+  /** The target size of the most recent resize that the kernel refused. */
   private long refusedSize;
 
   private volatile AttachmentStateTracker.Snapshot state =
@@ -116,7 +117,10 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean ending;
   private volatile boolean detachAnnounced;
 
-  /** Whether programs have prevented the device from being detached for {@link #USERS_TIMEOUT}. */
+  /**
+   * Whether the detach has waited longer than {@link #USERS_TIMEOUT} because programs are still
+   * using the device.
+   */
   private volatile boolean blockedByUsers;
 
   /** Whether the attachment is recorded in this host's list of attachments. */
@@ -178,8 +182,9 @@ public final class BlockDeviceAttachment implements Closeable {
   /**
    * Attaches an array, and mounts it if the request says so.
    *
-   * @param begun receives the attachment before anything is created that would need cleanup. From
-   *     then on, any thread may close the attachment; closing waits until the setup has finished
+   * @param begun a callback that receives the attachment before the setup creates anything that
+   *     needs cleanup. Once the callback has the attachment, any thread may close the attachment;
+   *     closing waits until the setup has finished
    * @throws CommandException if the array is already attached on this host or another one
    */
   public static BlockDeviceAttachment start(
@@ -288,8 +293,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Returns a new client ID. All attachments since this host booted share the first half of the ID,
-   * because their processes succeed one another.
+   * Returns a new client ID. The first half of the ID is the same for all attachments until this
+   * host reboots, because each attachment process is the successor of the previous one.
    */
   private UUID identity() throws IOException {
     UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
@@ -380,14 +385,17 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called, so that servers that are stopping wait for
-   * the detach.
+   * Announces that {@link #close} is about to be called. The announcement makes a stopping server
+   * wait until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
   }
 
-  /** Returns a check that reports whether a writeback that starts now is still making progress. */
+  /**
+   * Returns a progress check for a writeback that starts now. The check reports whether the
+   * writeback is still making progress.
+   */
   public BooleanSupplier watchProgress() {
     var progress = new WritebackProgress(env.millis());
     return () -> {
@@ -551,8 +559,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. Their absence signals that no data was lost. Later state
-   * changes are not written to the state file.
+   * Deletes the attachment's files. The absence of the files signals that no data was lost. Later
+   * state changes are not written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
@@ -572,7 +580,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Returns the line that announces the device to the user or program that started this process.
+   * Returns the message that reports that the device is ready. The message is for the user or
+   * program that started this process.
    */
   public String readyLine() {
     return "ready name=%s device=%s%s"

@@ -18,8 +18,8 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The kernel mechanisms that expose an array as a block device on this host. Another process can
- * clean up a device that a dead process has left behind.
+ * The kernel mechanisms that expose an array as a block device on this host. If a process dies and
+ * leaves its device behind, another process can clean up the device.
  */
 public enum BlockDeviceBackend {
   /** The kernel's NBD client. */
@@ -229,13 +229,16 @@ public enum BlockDeviceBackend {
     }
   };
 
-  /** The socket that attachments of earlier releases leave in their directory. */
+  /** The name of a socket file that earlier releases leave in an attachment's directory. */
   static final String SOCKET = "nbd";
 
-  /** The file with the process ID that the kernel shows for the attachment's NBD connection. */
+  /**
+   * The name of the file that stores the NBD client's process ID. The stored value is the ID that
+   * the kernel reports for the attachment's NBD connection.
+   */
   static final String CLIENT_PID = "nbd-client.pid";
 
-  /** The index of the count of written sectors in a block device's {@code stat} file. */
+  /** The index of the field that counts written sectors in a block device's {@code stat} file. */
   private static final int SECTORS_WRITTEN = 6;
 
   /** Serves the requests of a new device. */
@@ -244,7 +247,7 @@ public enum BlockDeviceBackend {
     void serve(NativeFileDescriptor requests) throws IOException;
   }
 
-  /** Returns whether a device still belongs to the attachment with this directory. */
+  /** Returns whether a device still belongs to the attachment that uses the given directory. */
   abstract boolean owns(Path directory, Path device);
 
   /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
@@ -262,14 +265,14 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Grows the device to the new size of the array, even while it is mounted.
+   * Grows the device to the new size of the array, even if the device is mounted.
    *
    * @param bytes the new size, which is larger than the current one
    */
   abstract void grow(Path directory, Path device, long bytes) throws IOException;
 
   /**
-   * Removes whatever still exists of the device.
+   * Removes the device, or any parts of the device that still exist.
    *
    * @param device the device, or empty if it is unknown
    * @param force whether to proceed without waiting for the device's users
@@ -279,9 +282,9 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device, even if a process still holds the
-   * descriptor on which the requests arrive. Such a process may be stopped, or may itself be
-   * waiting for the device.
+   * Fails all current and future requests of the device. The requests fail even if a process still
+   * has the device's request descriptor open. The process with the descriptor may be stopped, or
+   * may itself be waiting for the device.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 

@@ -8,7 +8,10 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
-/** The attachments of this host, as seen by a node or disk server that is about to stop. */
+/**
+ * The arrays that are attached as block devices on this host. A node or disk server uses this class
+ * just before stopping.
+ */
 public final class LocalAttachments {
   private static final System.Logger LOG = System.getLogger(LocalAttachments.class.getName());
   private static final Duration HEARTBEAT_TIMEOUT = Duration.ofSeconds(30);
@@ -16,9 +19,10 @@ public final class LocalAttachments {
   private LocalAttachments() {}
 
   /**
-   * Waits until every attachment on this host has written back its cached data or has stalled. All
-   * attachments are asked, because an attachment can depend on this process without being connected
-   * to it: through a disk, an embedded ZooKeeper, or as its next failover path.
+   * Waits until every attachment on this host has written back its cached data or has stalled. This
+   * method asks all attachments, because an attachment can depend on this process without a direct
+   * connection. This process may provide a disk, an embedded ZooKeeper server, or the attachment's
+   * next failover path.
    */
   public static void awaitWriteback(Env env) {
     List<String> names;

@@ -40,8 +40,8 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Returns the mounts of a block device and its partitions, most recent first, which is the order
-   * in which they must be unmounted.
+   * Returns the mounts of a block device and its partitions, most recent first. The caller must
+   * unmount the file systems in the returned order.
    */
   static List<MountPoint> of(Path device) throws IOException {
     Set<String> wanted = new HashSet<>();
@@ -57,16 +57,17 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Returns whether the mount shows the numbers of a block device. Other mounts have anonymous
-   * device numbers, including some that are on a disk, such as btrfs.
+   * Returns whether the mount's major and minor numbers identify a block device. All other mounts
+   * have anonymous device numbers. Even some disk-based file systems, such as btrfs, have anonymous
+   * numbers.
    */
   private boolean hasBlockDeviceNumbers() {
     return !device.startsWith("0:");
   }
 
   /**
-   * Returns whether a user-space program keeps the device open for as long as it is mounted, as
-   * with NTFS.
+   * Returns whether this is a FUSE mount, such as NTFS. With FUSE, a user-space program keeps the
+   * device open until the file system is unmounted.
    */
   boolean isFuseMount() {
     return type.startsWith("fuse");
@@ -77,8 +78,8 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Converts an escaped field to a path. File names are bytes that need not be valid text, so the
-   * conversion uses a URL, which can represent any byte.
+   * Converts an escaped field of the mount table to a path. The conversion uses a URL, because a
+   * URL can represent any byte and file names need not be valid text.
    */
   static Path path(String field) {
     String name =

@@ -20,7 +20,10 @@ import java.util.stream.Stream;
 
 /** Finds the processes on this host that use given files and block devices. */
 final class OpenFileProcessFinder {
-  /** The longest time for which programs such as udev keep a device open to probe it. */
+  /**
+   * The maximum time that a program such as udev needs to probe a device. The program keeps the
+   * device open during the probe.
+   */
   private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
@@ -37,16 +40,16 @@ final class OpenFileProcessFinder {
   private OpenFileProcessFinder() {}
 
   /**
-   * Returns the description of one process that has any of the given files open, or anything inside
-   * the given directories.
+   * Returns a description of one process that is using any of the given paths. A process uses a
+   * path if it has opened that file, or anything inside that directory.
    */
   static Optional<String> first(List<Path> paths) {
     return all(paths).stream().findFirst().map(OpenFileProcessFinder::name);
   }
 
   /**
-   * Returns all processes that have any of the given files open, or anything inside the given
-   * directories.
+   * Returns all processes that are using any of the given paths. A process uses a path if it has
+   * opened that file, or anything inside that directory.
    */
   static List<ProcessHandle> all(List<Path> paths) {
     return ProcessHandle.allProcesses()
@@ -83,8 +86,8 @@ final class OpenFileProcessFinder {
   }
 
   /**
-   * Returns a message that names a process that is using the block device, and says what to do
-   * about it. The result is empty if no such process is found.
+   * Finds a process that is using the block device, and returns a message for the user. The message
+   * names the process and says what to do. The result is empty if no process is found.
    */
   static Optional<String> obstacle(Path device) throws IOException {
     String numbers = Files.readString(BlockDeviceBackend.sys(device, "dev")).strip();
@@ -105,8 +108,8 @@ final class OpenFileProcessFinder {
   }
 
   /**
-   * Returns whether the process has the device mounted in another mount namespace, where this
-   * process may not see the mount.
+   * Returns whether the given process has mounted the device in another mount namespace. A mount in
+   * another namespace may be invisible to the calling process.
    */
   private static boolean hasMounted(long pid, String numbers) {
     Path process = Path.of("/proc", Long.toString(pid));

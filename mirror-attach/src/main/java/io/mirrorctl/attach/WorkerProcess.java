@@ -60,8 +60,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Returns the command that starts a worker. The command runs whichever version is installed when
-   * it is executed.
+   * Returns the command that starts a worker. The command starts the program version that is
+   * installed at the time when the command runs.
    */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
@@ -130,7 +130,10 @@ final class WorkerProcess {
     }
   }
 
-  /** Kills a process and its descendants, any of which may hold the device's descriptor. */
+  /**
+   * Kills a process and its descendants, because any of these processes may have the device's file
+   * descriptor open.
+   */
   static void kill(ProcessHandle process) {
     List<ProcessHandle> descendants = process.descendants().toList();
     process.destroyForcibly();
@@ -142,14 +145,17 @@ final class WorkerProcess {
     return files;
   }
 
-  /** Returns the command that starts this worker's version again, bypassing the launcher. */
+  /**
+   * Returns the command that starts another worker with the same program version as this worker.
+   * The command bypasses the launcher.
+   */
   List<String> command() {
     return command;
   }
 
   /**
-   * Lets the worker serve requests, and passes on its reports until it exits. Returns the worker's
-   * exit status.
+   * Tells the worker to serve requests, and forwards the worker's reports to {@code reports} until
+   * the worker exits. Returns the worker's exit status.
    */
   int serve(
       int preferredNode,
@@ -170,7 +176,10 @@ final class WorkerProcess {
     return process.exitValue();
   }
 
-  /** Asks the worker to exit, kills it if it does not, and waits until it has exited. */
+  /**
+   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and
+   * kills the worker if the request has no effect.
+   */
   void stop() {
     channel.send(SupervisorWorkerChannel.Type.STOP, "");
     process

@@ -3,7 +3,8 @@ package io.mirrorctl.attach;
 import java.time.Duration;
 
 /**
- * Distinguishes a slow writeback, for which a shutdown must wait, from a stalled one.
+ * Detects whether a writeback is merely slow or has stalled. A shutdown must wait for a slow
+ * writeback.
  *
  * <p>Threading: any thread.
  */

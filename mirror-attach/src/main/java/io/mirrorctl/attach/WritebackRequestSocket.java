@@ -52,7 +52,8 @@ final class WritebackRequestSocket implements Closeable {
    * Starts to accept requests.
    *
    * @param writeback runs for each request, and returns when the server may stop
-   * @param progress creates, for each request, a check of whether the server should keep waiting
+   * @param progress creates one check per request; the check returns whether the server should keep
+   *     waiting
    */
   static WritebackRequestSocket listen(
       Path path, Runnable writeback, Supplier<BooleanSupplier> progress, Env env)

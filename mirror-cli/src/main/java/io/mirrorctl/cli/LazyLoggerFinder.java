@@ -9,13 +9,13 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
 
 /**
- * A provider of Java platform loggers that initializes SLF4J and Logback lazily, at the first
- * message that may have to be logged. Most commands log nothing, and the initialization takes a
- * tenth of their run time. Even those commands create a logger, because the JVM requests one
- * whenever a process exits.
+ * A provider of Java platform loggers that initializes SLF4J and Logback lazily. The initialization
+ * happens at the first message that may have to be logged. Most commands log nothing, and the
+ * initialization would take a tenth of their run time. Even a command that logs nothing creates a
+ * logger, because the JVM requests one whenever a process exits.
  *
  * <p>This program's jar is first on the class path, so Java's service loader finds this class
- * before the provider of SLF4J. This class forwards all messages to that provider.
+ * before the provider of SLF4J. This class forwards all messages to the SLF4J provider.
  */
 public final class LazyLoggerFinder extends System.LoggerFinder {
   /** The values of {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */

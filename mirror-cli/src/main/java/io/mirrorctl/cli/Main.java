@@ -32,8 +32,8 @@ public final class Main {
   }
 
   /**
-   * Returns whether the kernel's writeback of dirty pages may depend on the process that runs this
-   * command.
+   * Returns whether this command's process may serve a device to which the kernel writes back dirty
+   * pages.
    */
   static boolean servesWriteback(List<String> args) {
     return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {

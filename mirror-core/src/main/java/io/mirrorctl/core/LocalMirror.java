@@ -77,7 +77,10 @@ public final class LocalMirror implements Mirror {
     return open(wanted, ArrayOptions.DEFAULT);
   }
 
-  /** Works like {@link #open(NewArray)}, with options. A read-only array is never created. */
+  /**
+   * Opens or creates an array like {@link #open(NewArray)}, with options. If the options specify
+   * read-only access, this method never creates the array.
+   */
   public static LocalMirror open(NewArray wanted, ArrayOptions options) throws IOException {
     checkArgument(
         !wanted.force(),
@@ -106,18 +109,18 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Works like {@link #open(NewArray)}, but starts the array even if some members are missing,
-   * blank or unreadable. Such disks are left unchanged. Writes that reached only the excluded
-   * members are not visible.
+   * Opens an array like {@link #open(NewArray)}, but starts the array even if some members are
+   * missing, blank or unreadable. The excluded disks are left unchanged. Writes that reached only
+   * the excluded members are not visible.
    */
   public static LocalMirror openDegraded(NewArray wanted) throws IOException {
     return open(wanted, ArrayOptions.DEFAULT.withRun(true));
   }
 
   /**
-   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev,
-   * except in /dev/shm, do not qualify, because a file that replaced a missing device would exist
-   * only in memory.
+   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev do
+   * not qualify, unless they are in /dev/shm. A file that was created in /dev in place of a missing
+   * device would exist only in memory.
    */
   private static boolean isNewFile(Path disk) {
     Path path = disk.toAbsolutePath().normalize();

@@ -49,7 +49,8 @@ class SourceConventionsTest {
         Pattern.compile("var _ =\\s[^;{>]*?\\.(thenAccept|thenRun|whenComplete)\\(");
 
     assertThat(inMainSources(source -> discarded.matcher(source).results().map(MatchResult::group)))
-        .as("use BackgroundTasks.onSuccess or BackgroundTasks.onCompletion, which log a failed callback")
+        .as(
+            "use BackgroundTasks.onSuccess or BackgroundTasks.onCompletion, which log a failed callback")
         .allMatch(found -> found.startsWith("BackgroundTasks.java: "))
         .hasSize(2);
   }

@@ -5,8 +5,8 @@ import java.io.IOException;
 
 /**
  * Thrown when a lock conversion would deadlock. The conversion would have to wait behind an earlier
- * request, and that request is waiting for the converting handle. An example is two readers that
- * both upgrade. The handle keeps its mode.
+ * request, but the earlier request is itself waiting for the handle that wants to convert. For
+ * example, this deadlock occurs when two readers both upgrade. The handle keeps its mode.
  */
 public final class ConversionDeadlockException extends IOException {
   private static final long serialVersionUID = 1;

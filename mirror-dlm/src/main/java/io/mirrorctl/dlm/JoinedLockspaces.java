@@ -11,9 +11,9 @@ import java.util.concurrent.Future;
 import java.util.function.Supplier;
 
 /**
- * The lockspaces that one node has joined, at most one per name. If a node joined the same name
- * twice, the other nodes would treat both memberships as one lock owner, and both could be granted
- * EX.
+ * The lockspaces that one node has joined, at most one per name. If a node joined the same
+ * lockspace twice, the other nodes would treat the two memberships as one lock owner, and each
+ * membership could be granted EX at the same time.
  *
  * <p>Threading: thread-safe.
  */

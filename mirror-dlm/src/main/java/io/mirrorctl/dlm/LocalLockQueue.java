@@ -22,13 +22,14 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The holders of one lock name within a process, and the requests that wait for the lock.
+ * The queue for one lock name within a process. The queue tracks the lock's local holders and its
+ * waiting requests.
  *
  * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
  * the mode of the {@link ProcessSharedClusterLock} includes the mode of every local holder. After
  * every event, {@link #advance} first downgrades the {@link ProcessSharedClusterLock} to the mode
- * that the holders need, and then submits the next request. The same downgrade releases a grant
- * that arrives after its request was withdrawn.
+ * that the holders need, and then submits the next request. If a grant arrives after its request
+ * was withdrawn, the downgrade also releases that grant.
  *
  * <p>A new request queues behind other processes even if this process already has a sufficient
  * mode, so that local threads cannot starve other processes.
@@ -55,8 +56,8 @@ final class LocalLockQueue {
   private @Nullable CompletableFuture<LockOutcome> operation;
 
   /**
-   * The request that the operation in progress has submitted, or null if the operation is a release
-   * or has been cancelled.
+   * The lock request that the current operation submitted. Null if the current operation is a
+   * release or has been cancelled.
    */
   private @Nullable LockRequest submitted;
 
@@ -132,8 +133,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Marks a request whose timeout has passed as expired. An expired request is granted only if the
-   * lock is free, and is withdrawn otherwise.
+   * Marks a request as expired after its timeout has passed. An expired request is granted only if
+   * the lock is free, and is withdrawn otherwise.
    */
   synchronized void expire(LocalLockRequest request) {
     request.expired = true;

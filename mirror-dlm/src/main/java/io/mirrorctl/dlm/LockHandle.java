@@ -50,10 +50,10 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token, which is greater than the token of every earlier holder of this lock
-   * in an incompatible mode. Send the token with each request to the protected resource. The
-   * resource should reject tokens lower than the highest token that it has seen. A conversion may
-   * increase the token.
+   * Returns the fencing token. The token is greater than the token of every earlier holder that
+   * held this lock in an incompatible mode. Send the token with each request to the protected
+   * resource. The resource should reject tokens lower than the highest token that it has seen. A
+   * conversion may increase the token.
    */
   public long fencingToken() {
     return token;
@@ -85,9 +85,9 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns false if, since the value was last set, a process has died while holding the lock in
-   * mode PW or EX. In that case the value is intact, but the operation that the value describes may
-   * be incomplete.
+   * Returns whether the lock's value is valid. The value becomes invalid if a process dies while it
+   * holds the lock in mode PW or EX, and stays invalid until the value is set again. An invalid
+   * value is still intact, but the operation that it describes may be incomplete.
    */
   public boolean isValueValid() {
     return value.valid();

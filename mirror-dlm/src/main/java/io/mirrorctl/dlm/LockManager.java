@@ -73,8 +73,8 @@ public final class LockManager implements AutoCloseable {
   private static final PastIncarnationIoTracker PAST = new PastIncarnationIoTracker();
 
   /**
-   * The time limit for blocking calls. The limit exceeds the join timeout, so it expires only if
-   * ZooKeeper is unreachable.
+   * The time limit for blocking calls. The limit is longer than the join timeout, so a call reaches
+   * the limit only if ZooKeeper is unreachable.
    */
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
@@ -160,7 +160,9 @@ public final class LockManager implements AutoCloseable {
     return join(loop, halting.get(), callbacks, settings.lastTasks(), limit);
   }
 
-  /** Joins with a prepared membership, and takes ownership of its loop. */
+  /**
+   * Joins with a prepared {@code Membership}, and takes ownership of the membership's event loop.
+   */
   static LockManager join(
       Loop loop, Membership membership, Callbacks callbacks, Duration lastTasks, Duration limit)
       throws IOException {
@@ -234,19 +236,23 @@ public final class LockManager implements AutoCloseable {
     return lockspace;
   }
 
-  /** Joins a lockspace of 64 slots and its broadcasts. Members must reply within 30 seconds. */
+  /**
+   * Joins a lockspace of 64 slots together with its broadcast channel. Members must reply to a
+   * broadcast within 30 seconds.
+   */
   public LockspaceChannel channel(String name, MessageListener receiver) throws IOException {
     return channel(name, ChannelSettings.DEFAULT, new LockspaceListener() {}, receiver);
   }
 
   /**
-   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the
-   * cluster. This node halts if it cannot apply a message, or if its first transaction fails after
-   * sending a message.
+   * Joins a lockspace together with its broadcast channel. A member that does not reply to a
+   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
+   * This node also halts if it has sent a message in its first transaction and that transaction
+   * fails.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns
-   * @throws IOException if the join fails; the node has then left the lockspace
+   * @throws IOException if the join fails; after a failed join, the node is not in the lockspace
    * @throws IllegalStateException if this node has already joined the lockspace
    */
   public LockspaceChannel channel(

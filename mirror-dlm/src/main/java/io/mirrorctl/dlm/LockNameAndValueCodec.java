@@ -13,8 +13,8 @@ import java.util.Base64;
 import java.util.regex.Pattern;
 
 /**
- * The encoding of the root paths, lock names and values of {@link Locks} in ZooKeeper. The stored
- * forms must not change.
+ * The codec that converts the root paths, lock names and lock values of {@link Locks} to their
+ * ZooKeeper form. The stored forms must not change.
  */
 final class LockNameAndValueCodec {
   private static final Pattern READABLE = Pattern.compile("[A-Za-z0-9/][A-Za-z0-9/._-]{0,43}");

@@ -23,7 +23,10 @@ import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
-/** One cluster membership of a {@link Locks} instance, with the queues of the names in use. */
+/**
+ * One cluster membership of a {@link Locks} instance. The session keeps a queue for each lock name
+ * that is in use.
+ */
 final class LockSession {
   /** Opens a store whose results are delivered on the given loop. */
   interface Connector {

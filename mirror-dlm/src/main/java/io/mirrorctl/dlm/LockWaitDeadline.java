@@ -14,7 +14,10 @@ import java.util.concurrent.TimeoutException;
 
 /** The end of a caller's timeout, on the monotonic clock. */
 record LockWaitDeadline(Env env, long startNanos, long timeoutNanos) {
-  /** How long a caller waits for ZooKeeper's reply beyond its timeout. */
+  /**
+   * The extra time that a caller waits for ZooKeeper's reply after the caller's own timeout has
+   * expired.
+   */
   static final Duration GRACE = Duration.ofSeconds(2);
 
   static LockWaitDeadline after(Duration timeout, Env env) {

@@ -7,8 +7,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A short-lived cache of one read (PR) grant, for a process that acquires a read lock in a tight
- * loop. Reusing the grant is safe, because the lock's value cannot change under PR and readers may
- * share a fencing token. The lock manager itself retains only EX grants.
+ * loop. Reusing the grant is safe for two reasons: the lock's value cannot change in PR mode, and
+ * readers may share a fencing token. The lock manager itself retains only EX grants.
  *
  * <p>The monitor of the owning {@link LocalLockQueue} guards this object.
  */
@@ -34,8 +34,8 @@ final class ReadLockCache {
   }
 
   /**
-   * Records a reply from ZooKeeper, so that ZooKeeper's latency does not count as a pause between
-   * the application's requests.
+   * Records the time of a reply from ZooKeeper. The cache uses this time to exclude ZooKeeper's
+   * latency when it measures the pause between the application's requests.
    */
   void replied(long nowMillis) {
     lastActivityMillis = nowMillis;

@@ -4,8 +4,8 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * A builder for a page in {@code man(7)} format. Text is escaped, so that nothing in it is
- * interpreted as a roff request.
+ * A builder for a manual page in {@code man(7)} format. The builder escapes all text, so that roff
+ * never interprets the text as a request.
  */
 final class ManPageBuilder {
   private final StringBuilder out = new StringBuilder();

@@ -191,8 +191,8 @@ public final class ManPages {
   }
 
   /**
-   * Returns the footer lines of a command's help, unless they are the footer that all commands
-   * share.
+   * Returns the footer lines of a command's help. The default footer, which all commands share, is
+   * omitted.
    */
   static List<String> examples(CommandSpec command) {
     String[] footer = command.usageMessage().footer();

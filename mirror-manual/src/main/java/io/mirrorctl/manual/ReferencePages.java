@@ -181,9 +181,7 @@ public final class ReferencePages {
         targetKeys("allow"));
   }
 
-  /**
-   * Returns the table of the keys that correspond to the options of a {@code target} subcommand.
-   */
+  /** Returns a table that lists the key for each option of a {@code target} subcommand. */
   private String targetKeys(String command) {
     CommandLine target = requireNonNull(all.getSubcommands().get("target"));
     return keys(

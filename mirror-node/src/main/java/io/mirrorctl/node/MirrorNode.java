@@ -163,7 +163,10 @@ public final class MirrorNode implements Closeable {
     return device(array);
   }
 
-  /** Sends a request whose error message should name a method instead of a flag. */
+  /**
+   * Sends a request to the node. If the error message mentions the command-line flag, the message
+   * names the given Java method instead.
+   */
   private <T> T ask(NodeRequest<T> request, String flag, String method) throws IOException {
     return advising(new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.ask(request));
   }
@@ -184,7 +187,7 @@ public final class MirrorNode implements Closeable {
 
   /**
    * Returns the block device of a running array. The device remains usable if the array is stopped
-   * and started again. Requests fail while the array is stopped. If there were unflushed writes,
+   * and started again. Requests to a stopped array fail. If the array stops with unflushed writes,
    * the next flush fails once, because those writes may have been lost. Closing the device has no
    * effect.
    */
@@ -193,8 +196,9 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Adds a disk as a member if one is missing, and as a spare otherwise. A member is rebuilt in the
-   * background; {@link #awaitInSync} waits for the rebuild.
+   * Adds a disk to an array. The disk becomes a member if the array is missing a member, and a
+   * spare otherwise. A new member is rebuilt in the background; {@link #awaitInSync} waits for the
+   * rebuild.
    *
    * @throws IOException if the disk cannot be added, including when it holds data
    */
@@ -214,8 +218,9 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Rebuilds a new disk, or a spare, while the old disk stays in use. When the new disk is in sync,
-   * the old disk becomes faulty and can be removed with {@link #remove}.
+   * Replaces a member with a new disk or a spare. The old disk stays in use during the rebuild.
+   * When the new disk is in sync, the old disk becomes faulty and can be removed with {@link
+   * #remove}.
    *
    * @throws IOException if the replacement cannot start, including when the new disk holds data
    */

@@ -17,8 +17,8 @@ final class PausableClock {
   private final Env system = Env.system();
 
   /**
-   * This node's own timer, because a timer thread that is shared with other nodes must not stall.
-   * The timer's thread exits when idle.
+   * This node's private timer. The node cannot use a shared timer, because pausing the node would
+   * stall the timer thread for other nodes too. The timer's thread exits when idle.
    */
   private final ScheduledThreadPoolExecutor timer =
       new ScheduledThreadPoolExecutor(

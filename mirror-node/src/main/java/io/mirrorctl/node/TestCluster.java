@@ -26,8 +26,8 @@ import java.util.Set;
  * of a ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected,
  * and the other nodes react as they would in production.
  *
- * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to
- * continue without a failed node. Shorter timeouts let sessions expire on a busy machine.
+ * <p>The default session timeout is 9 s. When a node fails, the other nodes therefore continue
+ * after slightly more than 9 s. With a shorter timeout, sessions may expire on a busy machine.
  *
  * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the
  * nodes.
@@ -209,10 +209,10 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Waits until each of the given nodes runs all created arrays and reports that exactly the given
-   * nodes are up.
+   * Waits until the given nodes are fully up. Each node must be running all created arrays, and
+   * must report exactly the given nodes as up.
    *
-   * @throws IOException if that has not happened after a minute
+   * @throws IOException if the nodes are not up after a minute
    */
   public void awaitUp(String... names) throws IOException {
     Env env = Env.system();
@@ -249,8 +249,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Returns the incarnations of the nodes that are up, because a name alone may refer to an
-   * incarnation that has ended.
+   * Returns the incarnations of the nodes that are up. Node names would not be enough, because a
+   * name may also refer to an incarnation that has ended.
    */
   private static Set<String> up(ClusterMembers members) {
     return members.nodes().stream()

@@ -20,26 +20,26 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate (cluster lock) of a logical unit that several heads serve concurrently. The gate ensures
- * that this head's copy of the LUN record is current whenever commands are admitted; see
- * docs/protocols/heads.md.
+ * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a
+ * head must hold to admit commands. The gate ensures that this head's copy of the LUN record is
+ * current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>If a head disappears, a change to the record waits until that head's death is confirmed and
- * its slot in the array has been taken over. This wait ensures that a write started by the dead
- * head cannot take effect after the change. Commands continue during the wait. Afterwards,
- * everything that the dead head's sessions held is released.
+ * <p>If a head disappears, a change to the LUN record waits until the head's death is confirmed and
+ * its slot in the array has been taken over. Because the change waits, a write from the dead head
+ * cannot take effect after the change. Commands keep running while the change is waiting. After the
+ * takeover, everything that the dead head's sessions held is released.
  *
- * <p>No command is admitted without the node's lease. However, a command may complete after the
- * lease has expired, so code that responds to an initiator checks {@link
- * ClusterLunAdmissionManager#hasLease} last.
+ * <p>The head admits commands only if the node's lease is valid. A command may still complete after
+ * the lease has expired, so the last step before a response to an initiator is to check {@link
+ * ClusterLunAdmissionManager#hasLease}.
  */
 public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private static final System.Logger LOG =
       System.getLogger(ClusterLunAdmissionGate.class.getName());
 
   /**
-   * How often a thread that is waiting for the gate at startup checks whether the gate is still
-   * needed.
+   * The polling interval of a thread that waits for the LUN's gate at startup. At each poll, the
+   * thread checks whether the gate is still needed.
    */
   private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
 
@@ -53,12 +53,14 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private final LunAdmissionLock lock;
 
   /**
-   * Serializes the use of the cluster lock, and the blocking and resuming of commands on this head.
+   * A mutex that serializes two activities on this head: using the cluster lock, and blocking or
+   * resuming commands.
    */
   private final FairTimedMutex use;
 
   /**
-   * Whether another head is waiting for the gate and no local thread has handled that request yet.
+   * Whether another head is waiting for the LUN's gate and no local thread has handled that request
+   * yet.
    */
   private final AtomicBoolean wanted = new AtomicBoolean();
 
@@ -80,12 +82,13 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Joins the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the gate for a long time. For example, a head that died while changing
-   * the LUN record holds the gate until its death is confirmed. If the gate is unavailable or the
-   * LUN record {@linkplain LunRecordAccessor#isLost is lost}, this method still returns, and the
-   * unit admits commands as soon as it can.
+   * <p>Another head may hold the LUN's gate for a long time. For example, if a head dies in the
+   * middle of a change to the LUN record, it holds the gate until its death is confirmed. This
+   * method returns even if the gate is unavailable or the LUN record {@linkplain
+   * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
+   * can.
    *
-   * @param identity the identity of the unit, which is used until its record is known
+   * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
   public static LunRecordAccessor open(ClusterLunAdmissionManager gates, UUID array, long identity)
@@ -178,8 +181,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Tries once to acquire the gate in PR mode and to load the record, and then serves with that
-   * record.
+   * Makes one attempt to acquire the LUN's gate in PR mode and load the LUN record. If the attempt
+   * succeeds, this head serves the LUN with that record.
    */
   private void attempt() throws IOException {
     if (kept.load().isEmpty()) {
@@ -330,9 +333,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
         refreshRecord(lock.yieldToExclusive(copy::isStopped));
         reportDeaths(); // The head that made the last change may have died during it.
       }
-    } catch (
-        ClusterLunStore.LostException
-            e) { // The record is lost, and the head that made the last change has died.
+    } catch (ClusterLunStore.LostException e) {
+      // The record is lost, and the head that made the last change has died.
       restart();
     } catch (IOException e) {
       end(e);
@@ -343,7 +345,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   /**
    * Adopts the changes that other heads have made to the LUN record, and resumes serving. Called
-   * when the gate has been granted in PR mode and no command is in progress.
+   * when the LUN's gate has been granted in PR mode and no command is in progress.
    */
   private void refreshRecord(ValueBlock value) throws IOException {
     long version = copy.record().version();

@@ -24,8 +24,9 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The membership of one node incarnation in the group of heads of a cluster. This object holds the
- * state that is shared by the {@linkplain ClusterLunAdmissionGate gates} of all LUNs on the node.
+ * This node's membership in the cluster's group of iSCSI heads, for one incarnation of the node.
+ * This object holds the state that the {@linkplain ClusterLunAdmissionGate gates} of all LUNs on
+ * the node share.
  *
  * <p>Threading: may be called from any thread except the node's event loop, because the methods
  * wait for that loop.
@@ -49,7 +50,7 @@ public final class ClusterLunAdmissionManager implements Closeable {
   /** The action that restores the LUN record of each array if the record is missing. */
   private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
-  /** The ticker time at which a wait for a gate last timed out, or 0 if none has. */
+  /** The ticker time of the last timeout on a LUN's gate, or 0 if no wait has timed out. */
   private volatile long lastTimeout;
 
   private ClusterLunAdmissionManager(
@@ -65,8 +66,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
    *
    * @param node the current incarnation of this node
    * @param parameters the settings that must be the same on all heads, by name
-   * @throws IOException if a setting differs from that of the other heads, in which case the
-   *     message names both values, or if this node is out of the cluster
+   * @throws IOException if this node is out of the cluster, or if a setting differs from the other
+   *     heads' setting; for a differing setting, the message names both values
    */
   public static ClusterLunAdmissionManager join(
       Lockspace.Node node, Membership membership, Map<String, String> parameters)
@@ -117,9 +118,10 @@ public final class ClusterLunAdmissionManager implements Closeable {
   }
 
   /**
-   * Returns whether this head's lease is valid according to its own clocks. While the lease is
-   * valid, no other head can proceed without this head. The lease is checked before each response
-   * to an initiator, because without a lease the response may be based on an outdated LUN record.
+   * Returns whether this head's lease is valid according to its own clocks. As long as the lease is
+   * valid, no other head can proceed without this head. The head checks the lease before each
+   * response to an initiator, because without a lease the response may be based on an outdated LUN
+   * record.
    */
   public boolean hasLease() {
     return node.standing().hasLease();
@@ -150,7 +152,7 @@ public final class ClusterLunAdmissionManager implements Closeable {
                 && !node.standing().isGone(incarnation));
   }
 
-  /** Leaves the group of heads. All gates must have been closed. */
+  /** Leaves the group of heads. The caller must first close the gates of all LUNs. */
   @Override
   public void close() throws IOException {
     if (node.standing().end().isEmpty()) {
@@ -180,8 +182,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
   }
 
   /**
-   * Returns how long, in nanoseconds, a head waits for the gate lock of a LUN before continuing
-   * without the lock. If one dead head holds several gates, this head waits for the full timeout
+   * Returns how long, in nanoseconds, a head waits for a LUN's gate before it continues without the
+   * gate. If one dead head holds the gates of several LUNs, this head waits for the full timeout
    * only once.
    */
   long gateTimeoutNanos() {
@@ -191,7 +193,7 @@ public final class ClusterLunAdmissionManager implements Closeable {
         : GATE_TIMEOUT_NANOS;
   }
 
-  /** Records that a wait for a gate has timed out. */
+  /** Records that a wait for a LUN's gate has timed out. */
   void recordTimeout() {
     lastTimeout = env().ticker().read();
   }
@@ -241,8 +243,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
   }
 
   /**
-   * Returns whether no I/O sent by dead nodes can still reach the array. Such I/O is impossible
-   * once the slots of the dead nodes have been taken over.
+   * Returns whether the array is safe from late I/O by dead nodes. The array is safe once the slots
+   * of the dead nodes have been taken over.
    */
   boolean isSettled(UUID array) throws IOException {
     return Await.done(
@@ -262,8 +264,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
   }
 
   /**
-   * Returns whether the incarnation is a dead head. The heads' view may be newer than this node's
-   * view of the cluster.
+   * Returns whether the incarnation belongs to a dead head. The membership view of the heads'
+   * lockspace may be newer than this node's view of the cluster.
    */
   private boolean isDeadHead(long incarnation) {
     return lockspace.view().slots().stream()

@@ -96,7 +96,8 @@ final class ClusterLunStore implements LunRecordStore {
   /**
    * Replaces the record that all heads use. The change is durable when this method returns.
    *
-   * @param old the previous record, which the heads retain if the cluster has lost it
+   * @param old the previous record; the heads keep using it if the cluster has lost the stored
+   *     record
    */
   @Override
   public void replace(LunRecord old, LunRecord next) throws IOException {

@@ -28,15 +28,16 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The commands that this head executes on behalf of the other head, over one connection.
+ * The executor of the commands that the other head forwards to this head over one connection.
  *
- * <p>A modification starts only while its initiator is certain to be still waiting for the command.
- * The other head reports this validity period with each command. The period is measured from the
- * time at which this head sent the last ping that the other head had received. The other head also
- * reports a deadline for starting the command, which is measured from the same ping.
+ * <p>This head starts a modifying command only if the initiator is certain to be still waiting for
+ * it. With each command, the other head reports how long the initiator is certain to wait (the
+ * validity period). The validity period is measured from a ping: it starts when this head sent the
+ * latest ping that the other head had received. The other head also reports a deadline for starting
+ * the command, and measures that deadline from the same ping.
  *
  * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
- * start together, and a command that has to block gets its own thread.
+ * start together. If a command has to block, it gets its own thread.
  */
 final class ForwardedCommandExecutor {
   private static final System.Logger LOG =
@@ -115,8 +116,8 @@ final class ForwardedCommandExecutor {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
-    if (target.isPresent()) { // If this head does not serve the target, the session's commands are
-      // refused.
+    // If this head does not serve the target, the session's commands are refused.
+    if (target.isPresent()) {
       ForwardedInitiatorSession guest = target.get().acceptGuest(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
@@ -142,7 +143,9 @@ final class ForwardedCommandExecutor {
     }
   }
 
-  /** Handles the loss of the link. No further command starts to modify anything. */
+  /**
+   * Handles the loss of the link. After this call, no forwarded command starts modifying anything.
+   */
   void lost() {
     lost = true;
     guests.values().forEach(ForwardedInitiatorSession::close);
@@ -163,14 +166,14 @@ final class ForwardedCommandExecutor {
     private volatile boolean aborted;
 
     /**
-     * Whether the command has started modifying data or is about to. The deadline for starting then
-     * no longer applies.
+     * Whether the command has started modifying data or is about to. Once this flag is set, the
+     * deadline for starting the command no longer applies.
      */
     private volatile boolean begun;
 
     /**
-     * This head's decision on a visit, which is a command forwarded to the owner of a range. The
-     * value is null for other commands.
+     * This head's decision on a command that was forwarded to it as the owner of a range (a visit).
+     * The value is null if the command is not a visit.
      */
     private volatile @Nullable Visit visit;
 
@@ -307,7 +310,10 @@ final class ForwardedCommandExecutor {
       }
     }
 
-    /** Starts the command with the next submit, or on its own thread if it has to block. */
+    /**
+     * Starts the command when the batch is next submitted. If the command has to block, starts it
+     * on its own thread instead.
+     */
     void start(Batch batch) {
       run(() -> {
         if (guest == null) {

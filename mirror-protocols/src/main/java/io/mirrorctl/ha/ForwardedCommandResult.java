@@ -13,7 +13,7 @@ import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The result of a forwarded command, as reported by the master.
+ * The result of a forwarded command, as reported by the LUN's master head.
  *
  * @param status the SCSI status, or null if the initiator must confirm again that it is still
  *     waiting for the command
@@ -21,8 +21,9 @@ import org.jspecify.annotations.Nullable;
  * @param length the length of the data that was sent before this result
  * @param blocks the size of the logical unit in blocks, or 0 if the master does not report it
  * @param visit the outcome of a {@linkplain
- *     io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand#isVisit visit}, or null if the
- *     command was not a visit or the other head does not support visits
+ *     io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand#isVisit visit}, which is a
+ *     command forwarded to the owner of a range. The value is null if the command was not a visit
+ *     or the other head does not support visits
  */
 record ForwardedCommandResult(
     @Nullable ScsiStatus status,
@@ -32,7 +33,10 @@ record ForwardedCommandResult(
     @Nullable Visit visit) {
   static final ForwardedCommandResult AGAIN = new ForwardedCommandResult(null, null, 0, 0, null);
 
-  /** The outcomes of a visit in the order of their wire codes, which start at 1. */
+  /**
+   * The possible outcomes of a command that was forwarded to the owner of a range (a visit). The
+   * outcomes are ordered by wire code, starting at 1.
+   */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);
 

@@ -37,15 +37,16 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The commands that this head forwards to the other head over one connection.
+ * The sender of the commands that this head forwards to the other head over one connection.
  *
  * <p>Each command has a validity period, during which the initiator is certain to be still waiting
- * for the command. The master starts a modification only within that period. When the link goes
- * down, this head therefore only has to wait until the validity period expires, because the master
- * never starts the command afterwards.
+ * for the command. The LUN's master head starts a modification only within the command's validity
+ * period. If the link goes down, this head only has to wait until the validity period expires,
+ * because the master never starts an expired command.
  *
  * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes
- * would save system calls, but would cost as many thread switches and add latency.
+ * would save system calls, but each saved call would cost a thread switch, and latency would
+ * increase.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -68,9 +69,8 @@ final class ForwardedCommandSender {
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * The time after which an unanswered visit is overdue. A visit is a command that is forwarded to
-   * the head that owns the command's range. An overdue visit indicates that a disk is stalling the
-   * other head.
+   * The time after which an unanswered visit (a command forwarded to the head that owns its range)
+   * is overdue. An overdue command indicates that a disk is stalling the other head.
    */
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -100,8 +100,9 @@ final class ForwardedCommandSender {
   private volatile boolean knowsVisits = true;
 
   /**
-   * Whether a command that was forwarded to the owner of a range was overdue at the last poll.
-   * While this flag is set, this head acquires ranges itself instead of forwarding such commands.
+   * Whether the last poll found an overdue command among those forwarded to the owner of a range.
+   * As long as this flag is set, this head acquires ranges itself instead of forwarding commands to
+   * their owner.
    */
   private volatile boolean isHeldUp;
 
@@ -114,8 +115,8 @@ final class ForwardedCommandSender {
   /**
    * Creates the state for one connection.
    *
-   * @param known the sessions that have sent commands over an earlier connection; the sessions of
-   *     this connection are added to it
+   * @param known the sessions that have sent commands over an earlier connection; this object adds
+   *     the current connection's sessions to the set
    */
   ForwardedCommandSender(InterlinkSession link, Set<NexusSession> known, Env env) {
     this.link = link;
@@ -291,8 +292,8 @@ final class ForwardedCommandSender {
      * Creates a command that has not been sent yet.
      *
      * @param session the number of the session
-     * @param whenOver called once when the command has completed or the link is down, unless the
-     *     command was not sent; {@link #outcome} must be called afterwards
+     * @param whenOver called once when the command has completed or the link is down; not called if
+     *     the command was never sent. {@link #outcome} must be called after this callback
      */
     PendingCommand(ForwardedCommand forwarded, long session, Consumer<PendingCommand> whenOver) {
       this.forwarded = forwarded;

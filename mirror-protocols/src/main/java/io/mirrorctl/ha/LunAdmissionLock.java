@@ -27,14 +27,14 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The gate of one LUN. The gate is a cluster lock that each head holds in PR mode while admitting
- * commands, and in EX mode while changing the LUN record. The lock's value block holds the version
- * of the record.
+ * The gate of one LUN: a cluster lock that controls when heads may admit commands. A head holds
+ * this lock in PR mode to admit commands, and in EX mode to change the LUN record. The lock's value
+ * block holds the version of the LUN record.
  *
- * <p>Before a head requests the gate in EX mode, the head acquires a second lock, called the turn.
- * As a result, only one head at a time requests EX, in order of arrival. A head that holds the gate
- * in NL mode waits only for PR, and so misses no version of the record. With two heads, a change to
- * the record costs five commits, one of which is made by the other head.
+ * <p>Before a head requests the gate in EX mode, the head acquires a second lock, called the turn
+ * lock. The turn lock ensures that only one head at a time requests EX, in order of arrival. If a
+ * head holds the gate in NL mode, it waits only for PR, so it misses no version of the record. With
+ * two heads, a change to the record costs five commits, and the other head makes one of them.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head's
  * participation has ended.
@@ -50,10 +50,10 @@ final class LunAdmissionLock {
   private boolean closed;
 
   /**
-   * Creates the gate lock of an array.
+   * Creates the gate of an array.
    *
-   * @param wanted runs on the event loop when another head is waiting for EX, and again whenever
-   *     this head is granted PR while the other head is still waiting
+   * @param wanted runs on the event loop when another head is waiting for EX. The callback runs
+   *     again whenever this head is granted PR and the other head is still waiting
    */
   LunAdmissionLock(ClusterLunAdmissionManager gates, UUID array, Runnable wanted) {
     this.lockspace = gates.lockspace();
@@ -71,16 +71,17 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts both locks to NL, so that this head blocks no other head. This method must be called
-   * first, so that all later requests are conversions, which take precedence over new requests.
+   * Converts the gate and the turn lock to NL, so that this head blocks no other head. This method
+   * must be called before the other methods, so that all later lock requests are conversions.
+   * Conversions take precedence over new requests.
    */
   void downgradeAll() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
-   * Converts the gate lock to NL, which stops this head from admitting commands. Other heads then
-   * no longer assume that this head has the LUN record.
+   * Converts the gate to NL, which stops this head from admitting commands. After the conversion,
+   * other heads no longer assume that this head has the LUN record.
    */
   void downgradeGate() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
@@ -145,7 +146,7 @@ final class LunAdmissionLock {
 
   /**
    * Acquires the gate in EX mode, waiting until no other head has a command in progress. The caller
-   * must hold the turn lock.
+   * must hold the turn lock, which serializes EX requests.
    *
    * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
@@ -167,9 +168,7 @@ final class LunAdmissionLock {
     return true;
   }
 
-  /**
-   * Waits for the gate lock to be granted, and ejects heads that block the request for too long.
-   */
+  /** Waits for the gate to be granted, and ejects heads that block the request for too long. */
   private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -211,7 +210,7 @@ final class LunAdmissionLock {
 
   /**
    * Converts the gate from EX to PR, so that all heads admit commands under the given version of
-   * the record. This head keeps the turn lock.
+   * the record. This head keeps the turn lock, which serializes EX requests.
    */
   void downgradeToShared(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
@@ -219,13 +218,16 @@ final class LunAdmissionLock {
 
   /**
    * Converts the gate from EX to PR like {@link #downgradeToShared}, and also releases the turn
-   * lock.
+   * lock, which serializes EX requests.
    */
   void endExclusive(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));
   }
 
-  /** Releases the turn lock. This head must not be holding the gate in EX mode. */
+  /**
+   * Releases the turn lock, which serializes EX requests. This head must not be holding the gate in
+   * EX mode.
+   */
   void endTurn() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL)));
   }

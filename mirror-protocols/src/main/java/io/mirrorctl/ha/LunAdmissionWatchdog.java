@@ -18,10 +18,10 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that ejects heads from the cluster if they block this head's request for a LUN's gate
- * lock for too long. The waiting time accumulates across attempts to change the LUN record, because
- * initiators retry. The waiting time is reset when a node joins or leaves, because I/O is then
- * suspended and may be waiting for resources of a dead node.
+ * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
+ * LUN's gate. The waiting time accumulates across attempts to change the LUN record, because
+ * initiators retry. The waiting time is reset when a node joins or leaves, because a membership
+ * change suspends I/O, and the I/O may be waiting for a dead node's resources.
  *
  * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
  * thread.
@@ -103,7 +103,10 @@ final class LunAdmissionWatchdog {
     LOG.log(Level.WARNING, "ejecting {0} because {1}: {2}", victim, reason, result.text());
   }
 
-  /** Returns whether no node's death is awaiting confirmation and no I/O is suspended. */
+  /**
+   * Returns whether the cluster is stable: no node's death is awaiting confirmation, and no I/O is
+   * suspended.
+   */
   private boolean isClusterStable() throws IOException {
     Diagnostics now =
         Await.done(gates.membership().diagnostics(), "reading the cluster membership");

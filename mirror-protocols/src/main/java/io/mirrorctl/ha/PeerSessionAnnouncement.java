@@ -24,8 +24,8 @@ record PeerSessionAnnouncement(NexusSession session, boolean known) {
   private static final int MAX_BYTES = 1 << 10;
 
   /**
-   * Encodes the announcement as an ordered list of parts. Each part contains the total length, its
-   * offset and its own length.
+   * Encodes the announcement as an ordered list of parts. Each part records the announcement's
+   * total length, the part's offset and the part's length.
    */
   static List<ByteBuffer> encode(NexusSession session, boolean known) {
     Registrant who = session.registrant();

@@ -14,15 +14,18 @@ import java.util.UUID;
  */
 enum ProxyMessageType {
   /**
-   * One part of the announcement of a session whose commands are forwarded; see {@link
-   * ForwardedCommandExecutor}.
+   * One part of a session announcement. A head announces each session whose commands it forwards;
+   * see {@link ForwardedCommandExecutor}.
    */
   SESSION(0),
   /** A session has ended. */
   SESSION_OVER(1),
   /** A command to execute. */
   EXECUTE(2),
-  /** An update of how long the initiator is certain to keep waiting for a command. */
+  /**
+   * An update to a forwarded command's validity period. The initiator is certain to keep waiting
+   * for the command during that period.
+   */
   COUNTS(3),
   /** A request to abort a command as soon as possible. */
   ABORT(4),

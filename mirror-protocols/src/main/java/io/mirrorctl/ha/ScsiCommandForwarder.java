@@ -21,9 +21,9 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The SCSI command forwarder for proxy mode. The proxy listens on the interlink, forwards commands
- * that arrive at this head to the other head, and executes the commands that the other head
- * forwards.
+ * The SCSI command forwarder for proxy mode. The forwarder listens on the interlink, which connects
+ * the two heads (nodes). The forwarder sends this head's incoming commands to the other head, and
+ * executes the commands that the other head sends.
  *
  * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
  * of {@link Env#io}.
@@ -63,7 +63,8 @@ public final class ScsiCommandForwarder
 
   /**
    * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink, while initiators receive BUSY and retry.
+   * during a brief outage of the interlink. During a brief outage, initiators receive BUSY and
+   * retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
@@ -84,7 +85,7 @@ public final class ScsiCommandForwarder
     return now != null && now.forwarded.start(batch, forwarded);
   }
 
-  /** Reports that a session of this head has ended and that its commands have completed. */
+  /** Handles the end of a session on this head. All of the session's commands have completed. */
   @Override
   public void ended(NexusSession session) {
     if (known.remove(session)) {

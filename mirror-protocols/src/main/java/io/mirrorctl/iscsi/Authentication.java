@@ -58,10 +58,10 @@ final class Authentication {
   }
 
   /**
-   * Returns whether the initiator may continue past this stage.
+   * Returns whether the initiator may continue past the security stage.
    *
-   * @throws LoginRefusal if the initiator tries to continue without having started a required
-   *     authentication
+   * @throws LoginRefusal if authentication is required and the initiator tries to continue without
+   *     starting it
    */
   boolean suffices() throws LoginRefusal {
     if (state == State.OPEN && required) {

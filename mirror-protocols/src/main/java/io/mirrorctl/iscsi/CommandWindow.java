@@ -16,8 +16,8 @@ final class CommandWindow {
   static final int SIZE = 128;
 
   /**
-   * The sequence numbers, beyond the next expected one, of commands that will never arrive. Only
-   * the thread that accepts commands uses this set.
+   * The sequence numbers of commands that will never arrive. All numbers in the set are higher than
+   * the next expected number. Only the thread that accepts commands uses this set.
    */
   private final Set<Integer> skipped = new HashSet<>();
 
@@ -38,8 +38,8 @@ final class CommandWindow {
    * Accepts the next command, which is in flight until {@link #ended} is called. Returns false if
    * the command must be ignored.
    *
-   * @throws ProtocolViolation if earlier commands are missing, which the initiator will no longer
-   *     send
+   * @throws ProtocolViolation if earlier commands are missing; the initiator will not send them any
+   *     more
    */
   boolean take(int number) throws ProtocolViolation {
     int next = expected;
@@ -55,8 +55,8 @@ final class CommandWindow {
   }
 
   /**
-   * Skips a command in the window that has not arrived and never will, because its initiator has
-   * abandoned it.
+   * Skips the sequence number of a command that the initiator has abandoned. The number is inside
+   * the window, but the command will never arrive.
    */
   void skip(int number) {
     skipped.add(number);

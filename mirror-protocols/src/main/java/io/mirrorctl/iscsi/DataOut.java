@@ -19,8 +19,9 @@ final class DataOut {
   private long end;
 
   /**
-   * Whether the last PDU of the current sequence has arrived. This field is written last and read
-   * first, so that a PDU that arrives too early is not mistaken for part of the next sequence.
+   * Whether the last PDU of the current sequence has arrived. This field is written after the other
+   * fields and read before them. That order keeps a premature PDU from being mistaken for part of
+   * the next sequence.
    */
   private volatile boolean over;
 
@@ -55,8 +56,8 @@ final class DataOut {
   /**
    * Validates a PDU of the current sequence.
    *
-   * @return whether the PDU's data may be used; false for this and all later PDUs once earlier data
-   *     is missing
+   * @return whether the PDU's data may be used; if earlier data is missing, the result is false for
+   *     this PDU and all later PDUs
    */
   boolean check(PduReader pdu) throws ProtocolViolation {
     if (over || (at == end && tag != Pdu.NO_TAG)) {

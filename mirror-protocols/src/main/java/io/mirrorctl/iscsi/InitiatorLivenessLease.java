@@ -7,16 +7,18 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease that guarantees that an initiator is still waiting for the commands that it sent over a
- * connection. After a temporary network outage, the initiator may have abandoned the connection,
- * resent a write over another connection, and then sent newer writes. The old write, which may
- * still be in a queue or buffer, must then not take effect.
+ * A lease for one connection. A valid lease guarantees that the initiator is still waiting for the
+ * commands that it sent over the connection. After a temporary network outage, the initiator may
+ * have abandoned the connection, resent a write over another connection, and then sent newer
+ * writes. A write from an abandoned connection may still be in a queue or buffer, and must not take
+ * effect.
  *
- * <p>The initiator renews the lease by answering a ping or a data request. The lease expires {@link
- * #LENGTH} after the target sent the last ping or request that was answered. Pings are sent every
- * second while commands arrive, and whenever an operation is waiting for the lease. An idle
- * connection is not pinged. A ping is deferred while data is in flight, because libiscsi before
- * 1.20 drops the connection if a ping arrives in the middle of a data transfer.
+ * <p>The initiator renews the lease by answering a ping or a data request. The lease lasts for
+ * {@link #LENGTH}, counted from when the target sent the most recently answered ping or request.
+ * The target sends a ping every second as long as commands arrive, and whenever an operation is
+ * waiting for the lease. An idle connection is not pinged. The target defers a ping if data is in
+ * flight, because libiscsi before 1.20 drops the connection if a ping arrives in the middle of a
+ * data transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
@@ -24,8 +26,8 @@ final class InitiatorLivenessLease {
   static final Duration LENGTH = Duration.ofSeconds(4);
 
   /**
-   * The time after which the connection is considered unusable if an operation is waiting and the
-   * initiator has not responded.
+   * How long the initiator may stay silent when an operation is waiting for the lease. After this
+   * time, the connection is considered unusable.
    */
   static final Duration SILENCE = Duration.ofSeconds(10);
 
@@ -52,7 +54,7 @@ final class InitiatorLivenessLease {
   private boolean unanswered;
 
   /**
-   * The time since which an operation has been waiting for the lease, or null if none is waiting.
+   * The time at which an operation began to wait for the lease, or null if no operation is waiting.
    */
   @GuardedBy("this")
   private @Nullable DualClockTimestamp wanted;
@@ -60,7 +62,10 @@ final class InitiatorLivenessLease {
   @GuardedBy("this")
   private boolean ended;
 
-  /** Creates a lease that starts with the final login response, which is about to be sent. */
+  /**
+   * Creates a lease just before the final login response is sent. The lease starts with that
+   * response.
+   */
   InitiatorLivenessLease(Env env) {
     this.env = env;
     this.seen = now();
@@ -92,8 +97,8 @@ final class InitiatorLivenessLease {
   }
 
   /**
-   * Returns whether a ping should be sent now. If so, the caller must call {@link #sending} or
-   * {@link #deferPing}.
+   * Returns whether a ping should be sent now. If the result is true, the caller must call {@link
+   * #sending} or {@link #deferPing}.
    */
   synchronized boolean wantsPing() {
     boolean due = wanted != null || (busy && !isWithin(sent, PERIOD));
@@ -106,7 +111,10 @@ final class InitiatorLivenessLease {
     return true;
   }
 
-  /** Records that the ping is about to be sent, after all earlier output, and returns its tag. */
+  /**
+   * Records that a ping is about to be sent, and returns the ping's tag. The ping follows all
+   * earlier output.
+   */
   synchronized int sending() {
     sent = now();
     unsent = false;
@@ -134,8 +142,8 @@ final class InitiatorLivenessLease {
   }
 
   /**
-   * Returns the current time, to be passed to {@link #seenSince} for a request that is about to be
-   * sent.
+   * Returns the current time. The caller takes this time just before it sends a request, and later
+   * passes it to {@link #seenSince}.
    */
   DualClockTimestamp now() {
     return DualClockTimestamp.now(env.ticker(), env.wallClock());

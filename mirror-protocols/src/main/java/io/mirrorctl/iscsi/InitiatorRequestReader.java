@@ -18,8 +18,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that takes an initiator's requests from the stream and returns them when they are ready
- * to execute. A command is returned only after all its data has arrived. A write is returned only
- * while the {@link InitiatorLivenessLease} is valid.
+ * to execute. The reader holds back a command until all its data has arrived. The reader returns a
+ * write only if the {@link InitiatorLivenessLease} is valid.
  *
  * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
  * never to wait for memory.
@@ -29,8 +29,8 @@ final class InitiatorRequestReader {
   private static final int MAX_ECHO_BYTES = 8 << 10;
 
   /**
-   * The maximum number of tasks in a session: the size of the command window, plus an allowance for
-   * immediate commands, which the window does not count.
+   * The maximum number of tasks in a session. The limit is the size of the command window plus an
+   * allowance for immediate commands, because the window does not count immediate commands.
    */
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
@@ -51,7 +51,10 @@ final class InitiatorRequestReader {
   /** Writes that have their data and are waiting for the response to a ping. */
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
 
-  /** Tasks that are ready to execute, such as writes whose ping has been answered. */
+  /**
+   * Tasks that are ready to execute, such as writes that were waiting for a ping response and have
+   * received it.
+   */
   private final ArrayDeque<IscsiTask> readyTasks = new ArrayDeque<>();
 
   InitiatorRequestReader(
@@ -300,9 +303,8 @@ final class InitiatorRequestReader {
   /** Advances a task that has no data in transit, and requests more data if the task needs it. */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean isHere = task.hasEnded() || task.received() == task.wanted();
-    if (task
-        .isComplete()) { // The task's thread is waiting for this piece of data, unless the task was
-      // aborted.
+    // The task's thread is waiting for this piece of data, unless the task was aborted.
+    if (task.isComplete()) {
       if (isHere) {
         task.arrived();
       } else if (!task.isAborted()) {

@@ -14,11 +14,11 @@ import java.util.List;
  * @param allowed the address ranges from which initiators may connect; empty to allow all
  * @param sessions the maximum number of concurrent sessions; by default one for each MiB of heap,
  *     and at least 64
- * @param logins the maximum number of unfinished logins, of which three quarters may come from one
- *     address; also the maximum number of discovery sessions, which count against no other limit
- * @param inFlightBytes the maximum amount of data that all sessions hold in memory, excluding
- *     commands with up to 16 KiB. Beyond this limit, commands wait for memory. One session may use
- *     at most half of this limit, unless a single command needs more.
+ * @param logins the maximum number of unfinished logins. One address may use three quarters of this
+ *     limit. The same number also limits discovery sessions, which count against no other limit
+ * @param inFlightBytes the maximum amount of data that all sessions hold in memory. Commands with
+ *     at most 16 KiB of data are not counted. Beyond this limit, commands wait for memory. One
+ *     session may use at most half of this limit, unless a single command needs more.
  * @param loginLimit the maximum time from connecting to the end of the login
  * @param stallLimit how long an initiator may pause in the middle of a PDU, fail to read a PDU, or
  *     withhold the data of a write; also the maximum duration of a discovery session
@@ -50,8 +50,9 @@ public record IscsiConfig(
   }
 
   /**
-   * The default limit on data in memory, which is enough to keep disks and networks busy. The array
-   * needs an equal amount of additional memory while its members execute the requests.
+   * The default limit on data in memory. This amount is enough to keep disks and networks busy. The
+   * array needs the same amount of memory again during the execution of the requests on its member
+   * disks.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

@@ -180,7 +180,10 @@ final class IscsiConnection
     }
   }
 
-  /** Closes the connection and releases its resources when no thread is serving it. */
+  /**
+   * Closes the connection and releases its resources. Used for a connection that no thread is
+   * serving.
+   */
   void refuse() {
     line.abort();
     over();
@@ -193,8 +196,8 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes, or if this connection proves to have been still open when the {@code later} connection
-   * arrived.
+   * passes. The wait also ends if a check shows that this connection was still open when the {@code
+   * later} connection arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {

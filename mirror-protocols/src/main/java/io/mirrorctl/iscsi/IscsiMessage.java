@@ -20,7 +20,7 @@ sealed interface IscsiMessage
    * The response to a text request.
    *
    * @param segmentToInitiator the maximum number of data bytes that the initiator accepts in one
-   *     PDU from then on
+   *     PDU after this response
    */
   record Text(int tag, long lun, TextRequestHandler.TextAnswer answer, int segmentToInitiator)
       implements Answer {}
@@ -43,7 +43,10 @@ sealed interface IscsiMessage
     }
   }
 
-  /** A response that announces the end of the session, or is sent while the session is ending. */
+  /**
+   * A response that either announces the end of the session or is sent during the session's
+   * shutdown.
+   */
   record Last(IscsiMessage message) implements Answer {}
 
   /**

@@ -33,10 +33,11 @@ public final class IscsiName {
   private IscsiName() {}
 
   /**
-   * Validates and normalizes an initiator name, like {@link #of}. In the name of a QEMU guest, each
-   * byte that is not allowed in an iSCSI name is replaced by an underscore and two hex digits: "win
-   * server" becomes {@code win_20server}. The name is thus always a single word, and nodes of
-   * earlier releases can read the records that contain it.
+   * Validates and normalizes an initiator name, like {@link #of}. A QEMU guest name may contain
+   * bytes that an iSCSI name does not allow. Each disallowed byte in a QEMU guest name is replaced
+   * by an underscore and two hex digits: "win server" becomes {@code win_20server}. The resulting
+   * name is always a single word, so nodes of earlier releases can read records that contain the
+   * name.
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);

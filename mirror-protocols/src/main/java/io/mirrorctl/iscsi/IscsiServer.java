@@ -30,9 +30,9 @@ import java.util.function.Consumer;
  *
  * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
- * <p>Failure: the behavior or failure of one initiator does not affect other initiators. An
- * initiator that violates the protocol, stalls in the middle of a message or does not read its
- * responses is disconnected, and one line is logged.
+ * <p>Failure: the behavior or failure of one initiator does not affect other initiators. The server
+ * disconnects an initiator that violates the protocol, stalls in the middle of a message or does
+ * not read its responses. The server logs one line for the disconnection.
  */
 public final class IscsiServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiServer.class.getName());

@@ -42,8 +42,8 @@ final class IscsiSession
   private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
   /**
-   * The maximum time that a new login waits for all heads to release the resources of the old
-   * session.
+   * How long a new login waits at most for all heads (the nodes that serve the target) to release
+   * the old session's resources.
    */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 
@@ -102,8 +102,8 @@ final class IscsiSession
   private final CountDownLatch shutdownNoticeSent = new CountDownLatch(1);
 
   /**
-   * Whether the initiator or this server asked to end the session. Otherwise the session counts as
-   * lost.
+   * Whether the initiator or this server asked to end the session. A session that ends without such
+   * a request counts as lost.
    */
   private volatile boolean endWanted;
 
@@ -179,7 +179,7 @@ final class IscsiSession
   }
 
   /**
-   * Waits until every command that was read earlier has been responded to. Returns false on
+   * Waits until the session has responded to every command that it read earlier. Returns false on
    * timeout.
    */
   boolean awaitAnswered(long nanos) throws InterruptedException {
@@ -264,8 +264,8 @@ final class IscsiSession
   }
 
   /**
-   * Sends a notice, which does not count as a response. Terminates the session if too many notices
-   * are queued.
+   * Sends a notice, which is a message that does not count as a response. Terminates the session if
+   * too many notices are queued.
    */
   void sendNotice(IscsiMessage.Notice notice) {
     if (notices.incrementAndGet() > MAX_NOTICES) {
@@ -302,9 +302,9 @@ final class IscsiSession
   }
 
   /**
-   * Removes a task whose response is about to be sent, or that will have no response. The initiator
-   * may then reuse the tag and send one more command. Returns false if the task has already been
-   * removed.
+   * Removes a task just before its response is sent, or when the task will get no response. After
+   * the removal, the initiator may reuse the task's tag and send one more command. Returns false if
+   * the task has already been removed.
    */
   private boolean retire(IscsiTask task) {
     boolean first = tasks.remove(task);
@@ -488,8 +488,8 @@ final class IscsiSession
   }
 
   /**
-   * Sends the data of the current piece to the initiator, or requests and waits for the data of the
-   * next piece.
+   * Transfers one piece of a large command's data. Either sends the current piece to the initiator,
+   * or requests the next piece from the initiator and waits for it.
    */
   private void advanceToNextPiece(IscsiTask task) {
     if (task.returned() > 0) {
@@ -518,8 +518,8 @@ final class IscsiSession
   }
 
   /**
-   * Aborts all commands and frees the nexus, so that its resources are available to other
-   * initiators by the time the logout response is sent.
+   * Aborts all commands and frees the I_T nexus. Other initiators can therefore use the nexus's
+   * resources by the time the logout response is sent.
    */
   private void leave() throws InterruptedException {
     if (abortAll() && nexus != null) {

@@ -8,13 +8,16 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The registry of the sessions of a server. It allows one session between an initiator port and a
- * portal group of a target.
+ * The registry of a server's sessions. The registry allows only one session for each pair of
+ * initiator port and target portal group.
  *
  * <p>Threading: thread-safe.
  */
 final class IscsiSessionRegistry {
-  /** How long a login waits for the device requests of the session that it replaces. */
+  /**
+   * How long a login waits for the old session's device requests to finish, when the login replaces
+   * an existing session.
+   */
   private static final Duration REPLACEMENT_TIMEOUT = Duration.ofSeconds(5);
 
   private static final Duration CLOSE_CHECK_TIMEOUT = Duration.ofSeconds(1);
@@ -55,9 +58,9 @@ final class IscsiSessionRegistry {
 
   /**
    * Waits for the initiator's abandoned sessions to end. A session is abandoned if the initiator
-   * closed its connection before opening the given connection. The initiator expects the resources
-   * of abandoned sessions to be free. If a connection is too busy to show whether it has been
-   * closed, the wait is limited to {@link #CLOSE_CHECK_TIMEOUT}.
+   * closed that session's connection before it opened the given connection. The initiator expects
+   * the resources of abandoned sessions to be free. A busy connection may be unable to show whether
+   * it has been closed; the wait for a busy connection is limited to {@link #CLOSE_CHECK_TIMEOUT}.
    */
   void awaitAbandonedSessions(SessionKey ends, IscsiConnection connection)
       throws InterruptedException {

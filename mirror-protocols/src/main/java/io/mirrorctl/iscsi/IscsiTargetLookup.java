@@ -22,7 +22,7 @@ public interface IscsiTargetLookup {
 
   /**
    * Returns whether the initiator is allowed to use a target that this node does not currently
-   * offer. In that case, the initiator should retry later or at another portal.
+   * offer. If the result is true, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;

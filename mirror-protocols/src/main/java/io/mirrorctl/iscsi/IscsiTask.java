@@ -22,9 +22,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A SCSI command of an initiator, from its arrival to its response.
  *
- * <p>A command that transfers a lot of data does so in pieces, using a single buffer. While the
- * command is {@linkplain #execute executing}, its thread waits for the initiator to send or receive
- * each piece.
+ * <p>A large command transfers its data in pieces, using a single buffer. During the command's
+ * {@linkplain #execute execution}, its thread waits for the initiator to send or receive each
+ * piece.
  *
  * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
  * concurrently.
@@ -70,7 +70,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /** The total number of data bytes that the command receives from the initiator. */
   private final long takes;
 
-  /** The number of bytes in the completed pieces. */
+  /** The number of bytes that the completed pieces of the data transfer have moved. */
   private volatile long moved;
 
   /** The number of data bytes that the current piece needs from the initiator. */
@@ -96,10 +96,13 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   private @Nullable ScsiResult result;
 
-  /** The result of a piece that is not the last. */
+  /** The result of an intermediate piece of a command that transfers its data in pieces. */
   private @Nullable ScsiResult part;
 
-  /** The remainder of the command after the piece whose result is in {@code part}. */
+  /**
+   * The part of the command that remains to be executed. It follows the piece whose result is in
+   * {@code part}.
+   */
   private @Nullable ScsiCommand next;
 
   /** The number of data bytes that the command, or the current piece, has for the initiator. */
@@ -111,9 +114,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean complete;
 
   /**
-   * A latch that is closed only while the task's thread waits for the data of another piece. The
-   * latch is released while the task's monitor is held. After the release, the task's thread owns
-   * the buffer again.
+   * A latch on which the task's thread waits for the next piece of data; the latch is open at all
+   * other times. The thread that releases the latch holds the task's monitor. Once the latch is
+   * released, the task's thread owns the buffer again.
    */
   private volatile CountDownLatch dataArrived = new CountDownLatch(0);
 
@@ -179,8 +182,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns how long the command may still wait, in nanoseconds. There is no limit once a piece has
-   * completed.
+   * Returns how long the command may still wait, in nanoseconds. There is no limit once the command
+   * has transferred its first piece of data.
    */
   @Override
   public long mayWaitFor() {
@@ -245,8 +248,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns whether the initiator is sending a data sequence that began less than one lease period
-   * ago.
+   * Returns whether the initiator is sending a data sequence that began recently, less than one
+   * period of the liveness lease ago.
    */
   boolean isArriving() {
     DataOut sequences = dataOut;
@@ -499,7 +502,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return result().status() == ScsiStatus.GOOD;
   }
 
-  /** Returns the number of bytes that the pieces before the current piece have transferred. */
+  /** Returns the number of bytes that the command transferred before the current piece. */
   long moved() {
     return moved;
   }
@@ -518,8 +521,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns the residual count: the number of bytes by which the command's transfer exceeds the
-   * expected length, or a negative number if it falls short.
+   * Returns the residual count, which is the command's transfer length minus the expected length,
+   * in bytes. The count is negative if the transfer is shorter than expected.
    */
   long overflow() {
     if (has(Pdu.WRITES)) {

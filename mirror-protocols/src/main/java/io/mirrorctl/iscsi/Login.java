@@ -32,8 +32,9 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state machine of the login phase of one connection, independent of the socket. Each request
- * gets one response, until a response refuses the login or carries the {@link LoginParameters}.
+ * The state machine for the login phase of one connection. The state machine does not use the
+ * socket. Each request gets one response. The login ends with a response that either refuses the
+ * login or carries the {@link LoginParameters}.
  *
  * <p>Contract: an initiator can log in only to a target that is offered to it, and must first
  * authenticate if the offer requires authentication. Memory use is bounded by {@link
@@ -66,7 +67,8 @@ final class Login {
   private final OperationalKeys operational = new OperationalKeys();
 
   /**
-   * The keys received in this stage, to detect duplicates, and the keys that identify the session.
+   * The keys that were received in this login stage, plus the keys that identify the session. The
+   * keys of this stage are kept to detect duplicates.
    */
   private final Map<String, String> given = new HashMap<>();
 
@@ -113,8 +115,8 @@ final class Login {
 
   /**
    * Returns the initiator's name for display, or an empty string if the initiator gave none. An
-   * invalid name is truncated to the maximum length. Spaces and characters other than printable
-   * ASCII in an invalid name are replaced by question marks.
+   * invalid name is truncated to the maximum length. In an invalid name, a question mark replaces
+   * each space and each character that is not printable ASCII.
    */
   String initiator() {
     String name = given.getOrDefault("InitiatorName", "");
@@ -326,7 +328,7 @@ final class Login {
     INITIATOR_ERROR(0x0200),
     /**
      * The user name or secret is wrong, or no credentials were given. The response never reveals
-     * which of these cases applies.
+     * whether the user name was wrong, the secret was wrong or the credentials were missing.
      */
     AUTHENTICATION_FAILED(0x0201),
     FORBIDDEN(0x0202),

@@ -18,18 +18,21 @@ final class OperationalKeys {
   static final String REJECT = "Reject";
   static final String NOT_UNDERSTOOD = "NotUnderstood";
 
-  /** The key with which each side declares how many data bytes it accepts in one PDU. */
+  /** The login key that declares how many data bytes the sender of the key accepts in one PDU. */
   static final String SEGMENT = "MaxRecvDataSegmentLength";
 
-  /** The number of data bytes that each side accepts in one PDU until it declares another value. */
+  /**
+   * The default limit on data bytes in one PDU. The default applies to each side until that side
+   * declares its own limit.
+   */
   static final int DEFAULT_SEGMENT = 8192;
 
   /** The number of data bytes that this target accepts in one PDU. */
   static final int OUR_SEGMENT = 256 << 10;
 
   /**
-   * The amount of unsolicited data that this target accepts per command. The amount is small enough
-   * that memory is always available, however many commands arrive concurrently.
+   * The amount of unsolicited data that this target accepts per command. The amount is so small
+   * that memory is always available for it, no matter how many commands arrive concurrently.
    */
   private static final int OUR_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 

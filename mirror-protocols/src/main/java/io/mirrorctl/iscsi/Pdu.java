@@ -105,8 +105,8 @@ final class Pdu {
     }
 
     /**
-     * Returns the digest of all added bytes, in the byte order for a big-endian buffer, and resets
-     * the digest.
+     * Returns the digest of all added bytes, and resets the digest. The result is ready to be
+     * written to a big-endian buffer.
      */
     int end() {
       int digest = Integer.reverseBytes((int) crc.getValue());

@@ -45,12 +45,12 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the data being sent is the last part of the unfinished command's data, so that its
-   * response follows.
+   * Whether the batch is sending the last data of the unfinished command. The command's response
+   * follows its last data.
    */
   private boolean ends;
 
-  /** The number of bytes of the command's current data that have been added to the batch. */
+  /** The number of bytes that the batch has already taken from the command's current data. */
   private int sentBytes;
 
   /** The maximum number of data bytes that the initiator accepts in one PDU. */
@@ -60,8 +60,9 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
    * Creates an empty batch.
    *
    * @param status the next status sequence number
-   * @param dataArrives returns whether solicited data is in flight. The batch queries it because
-   *     the batch determines the order in which pings and data requests are sent.
+   * @param dataArrives returns whether solicited data is in flight, which makes the batch defer a
+   *     ping. The batch makes this check because it determines the order of pings and data
+   *     requests.
    * @param leaving notified of each command that has ended, before its response is assembled
    */
   PduBatch(

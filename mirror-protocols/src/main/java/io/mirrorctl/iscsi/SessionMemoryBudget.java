@@ -8,18 +8,18 @@ import java.util.ArrayDeque;
 
 /**
  * The memory budget for the data buffers of one iSCSI session. Commands receive memory in the order
- * in which they request it. The reader thread never waits for memory, because the stream may still
- * hold data for commands that already have buffers. Unsolicited data needs a buffer immediately,
- * and therefore has its own budget. Commands with little data never wait for memory. This exemption
- * prevents a deadlock, because other commands may hold all the memory until a small reservation
- * command has taken effect.
+ * in which they request it. The reader thread never waits for memory, because it must keep reading
+ * data for commands that already have buffers. Unsolicited data needs a buffer immediately, and
+ * therefore has its own budget. Commands with little data never wait for memory. Exempting small
+ * commands prevents a deadlock: other commands may hold all the memory until a small SCSI
+ * reservation command has taken effect.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class SessionMemoryBudget {
   /**
-   * The buffer size up to which memory is always granted. All commands of a session together need
-   * at most 2.5 MiB for such buffers.
+   * The maximum size of a small buffer, for which memory is always granted. A session needs at most
+   * 2.5 MiB for the small buffers of all its commands.
    */
   static final int SMALL_BUFFER_BYTES = 16 << 10;
 

@@ -37,8 +37,9 @@ final class TaskManagement implements IscsiMessage {
   private boolean found;
 
   /**
-   * The already dispatched commands of this session that the function aborts. The commands
-   * themselves are recorded, because later commands may reuse their tags.
+   * The commands that this task management function aborts and that the session has already
+   * dispatched. The list holds command objects rather than tags, because later commands may reuse
+   * the tags.
    */
   private List<IscsiTask> tasks = List.of();
 
@@ -90,10 +91,11 @@ final class TaskManagement implements IscsiMessage {
   }
 
   /**
-   * Starts the function without blocking. Commands that are accepted later are not affected.
+   * Starts the task management function without blocking. The function does not affect commands
+   * that are accepted later.
    *
-   * @param foundTask whether an affected command has already been ended because it had not received
-   *     all its data
+   * @param foundTask whether an affected command was still waiting for data and has therefore been
+   *     ended already
    * @param unanswered all commands of the session that have not been answered yet
    */
   void begin(Nexus nexus, boolean foundTask, TaskTable unanswered) {

@@ -48,7 +48,10 @@ final class TaskTable {
     }
   }
 
-  /** Waits until the response of a task has been sent or never will be. */
+  /**
+   * Waits until a task's response has been sent, or until it is certain that no response will be
+   * sent.
+   */
   synchronized void awaitOver(IscsiTask task) throws InterruptedException {
     hasWaiters = true; // The flag is never reset, because few sessions ever abort a command.
     while (!task.isReleased()) {

@@ -100,7 +100,7 @@ final class TextRequestHandler {
 
   /**
    * Lists the targets. A discovery session may request all targets or a single target. A normal
-   * session can list only its own target, either by name or with an empty name.
+   * session can list only its own target, and requests it with the target's name or an empty name.
    */
   private void sendTargets(String which) {
     boolean all = which.equals("All");

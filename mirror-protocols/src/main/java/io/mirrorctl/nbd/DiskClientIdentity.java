@@ -24,10 +24,10 @@ public sealed interface DiskClientIdentity {
   /**
    * A client that wants exclusive or read-only access to the disk.
    *
-   * @param id unique to this client, and the same on all of its connections
+   * @param id the client's unique ID, which is the same on all connections of the client
    * @param writes whether the client will write
-   * @param returns whether the client has had the disk open before and relies on what it knows of
-   *     the contents
+   * @param returns whether the client has opened the disk before and assumes that the contents have
+   *     not changed since
    * @param name a human-readable name
    */
   record Single(UUID id, boolean writes, boolean returns, String name)
@@ -62,14 +62,14 @@ public sealed interface DiskClientIdentity {
     }
   }
 
-  /** Returns a copy of this identity that is marked as having been connected before. */
+  /** Returns a copy of this identity that marks the client as reconnecting. */
   default DiskClientIdentity returning() {
     return this;
   }
 
   /**
-   * Returns whether both identities belong to the same client, which may resend a request on
-   * another of its connections.
+   * Returns whether both identities belong to the same client. A client may resend a request on a
+   * different connection.
    */
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {

@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd;
 
 /**
- * A device that can report on the free space and certificates of a disk server's host. NBD carries
- * the report as text without interpreting it.
+ * A device that can report the free space and the certificate status of the host that runs a disk
+ * server. NBD carries the report as text and does not interpret the text.
  */
 public interface DiskServerHealthSource {
   /** Returns the latest report without blocking, or an empty string if there is none. */

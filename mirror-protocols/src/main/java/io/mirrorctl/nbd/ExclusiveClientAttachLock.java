@@ -8,16 +8,16 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * A lock that gives one attached client at a time access to an array, whichever node the client
- * connects to. The lock also remembers the last client, because a client that reconnects after
- * another client has written would rely on stale data.
+ * A lock that gives one attached client at a time access to an array. The lock applies across all
+ * nodes. The lock also remembers the last client, because a reconnecting client would rely on stale
+ * data if another client had written in the meantime.
  *
  * <p>Threading: one call at a time.
  */
 public interface ExclusiveClientAttachLock {
   /**
-   * The text included in every permanent refusal of a client. Hosts recognize such a refusal by
-   * this text.
+   * The text that an error message contains when a node refuses a client permanently. Hosts look
+   * for this text to recognize a permanent refusal.
    */
   String PERMANENT_REFUSAL = "detach it with --force, and attach it again";
 
@@ -34,23 +34,23 @@ public interface ExclusiveClientAttachLock {
   }
 
   /**
-   * A record of the client that last held an array, and of whether that client may reconnect.
+   * A record that states which client last held an array and whether that client may reconnect.
    *
-   * <p>This record is stored as JSON, so a method named like a getter would add a key.
+   * <p>This record is stored as JSON, so any getter-style method would add a key to the JSON.
    *
-   * @param number positive until the host has detached the array; changes each time a client is
-   *     admitted
+   * @param number a counter that changes each time a client is admitted; the counter is positive
+   *     until the host detaches the array
    */
   record Claim(Client holder, long number) {
     // Claims are stored as JSON, in which a public method named isX or getX would become a key.
     private static final UUID NO_CLIENT_ID = new UUID(0, 0);
 
-    /** The claim of an array that no client is known to have held. */
+    /** The claim for an array that has no known previous client. */
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder claim for an array whose last holder is recorded elsewhere. With this claim, a
-     * reconnecting client may have missed the writes of other clients.
+     * A placeholder claim for an array whose last client is recorded elsewhere. If an array has
+     * this claim, a reconnecting client may have missed the writes of other clients.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
@@ -79,12 +79,12 @@ public interface ExclusiveClientAttachLock {
     }
 
     /**
-     * Returns the reason why a client may not attach the array even though the holder is no longer
-     * connected, or empty if the client may attach it.
+     * Checks whether a client may attach the array after the previous holder has disconnected.
+     * Returns the reason for refusing the client, or empty if the client may attach the array.
      *
      * @param returns whether the client has written before and relies on that data
-     * @param standing returns the reason why a claim still excludes other hosts, or empty if it
-     *     does not
+     * @param standing a function that explains why a claim still excludes other hosts; the function
+     *     returns empty if the claim excludes no host
      */
     public Optional<String> refusalReason(
         Client client, boolean returns, Function<Claim, Optional<String>> standing) {
@@ -109,13 +109,13 @@ public interface ExclusiveClientAttachLock {
    * Acquires the lock for a client.
    *
    * @param returns whether the client has written before and relies on that data
-   * @param patience how long to wait for another client to release the lock, or for that client's
-   *     node to die
-   * @param standing returns the reason why the claim of a disconnected host still excludes other
-   *     hosts, or empty if it does not
-   * @param wanted called repeatedly while another node waits for the lock, until the lock is
-   *     released; it may block its thread
-   * @return the reason why the client cannot have the lock, or empty if the client now holds it
+   * @param patience how long to wait until the current holder releases the lock or the holder's
+   *     node dies
+   * @param standing a function that explains why the claim of a disconnected host still excludes
+   *     other hosts; the function returns empty if the claim excludes no host
+   * @param wanted a callback that runs repeatedly whenever another node is waiting for the lock.
+   *     The calls stop when the lock is released. The callback may block its thread
+   * @return the reason for refusing the client, or empty if the client now holds the lock
    */
   Optional<String> acquire(
       Client client,
@@ -137,8 +137,8 @@ public interface ExclusiveClientAttachLock {
 
   /**
    * Returns a lock for a device that only this process uses. The lock forgets the last client when
-   * the process exits. A node that takes over the device later has no record of that client either,
-   * so the device must be detached first.
+   * the process exits. The device must be detached before another node takes it over, because the
+   * other node has no record of the last client.
    */
   static ExclusiveClientAttachLock ofThisProcess() {
     return ofThisProcess(Claim.NONE, _ -> true);

@@ -115,7 +115,7 @@ public final class NbdProtocolConstants {
    * A private option that states the client's identity. The option data is a {@link NodeIdentity}.
    * A server that supports the option replies with {@link #REP_STORAGE} and an acknowledgement.
    *
-   * <p>All private options are numbered above the options that the NBD protocol assigns.
+   * <p>All private options have higher numbers than the standard NBD options.
    */
   public static final int OPT_IDENTIFY = 0x4d52_0001;
 
@@ -134,9 +134,9 @@ public final class NbdProtocolConstants {
   public static final int OPT_CLAIM = 0x4d52_0003;
 
   /**
-   * A private option with which a client asks a node for an array, to the exclusion of all other
-   * clients that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is
-   * always a writer.
+   * A private option that requests exclusive access to an array on a node. The access excludes all
+   * other clients that use this option. The option data is the same as for {@link #OPT_CLAIM}, and
+   * the client is always a writer.
    */
   public static final int OPT_ATTACH = 0x4d52_0004;
 
@@ -184,8 +184,8 @@ public final class NbdProtocolConstants {
   public static final int REP_META_CONTEXT = 4;
 
   /**
-   * A private reply that contains a storage ID of 16 bytes. The ID stays the same as long as no
-   * written data has been lost.
+   * A private reply that contains the server's 16-byte storage ID. The storage ID stays the same
+   * unless written data is lost.
    */
   public static final int REP_STORAGE = 0x4d52_0001;
 

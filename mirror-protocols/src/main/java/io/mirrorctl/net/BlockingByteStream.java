@@ -13,7 +13,10 @@ import org.jspecify.annotations.Nullable;
 public class BlockingByteStream {
   private final @Nullable PeerSocket line;
 
-  /** Creates a transport for simulations, which override the read and write methods. */
+  /**
+   * Creates a stream for a simulation. The simulation's subclass overrides the read and write
+   * methods.
+   */
   protected BlockingByteStream() {
     this(null);
   }

@@ -5,10 +5,10 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * The buffered receiving side of a connection. One read picks up many small requests, and a large
- * payload is read directly into its destination.
+ * The receive buffer of a connection. A single read from the socket can fetch many small requests.
+ * A large payload is read directly into its destination.
  *
- * <p>Threading: used only by the thread that currently reads.
+ * <p>Threading: used only by the thread that is currently reading from the connection.
  */
 public final class ConnectionInputBuffer {
   /** The buffer size, enough for any handshake message or a few dozen small requests. */
@@ -18,7 +18,7 @@ public final class ConnectionInputBuffer {
   private final ByteBuffer buffer;
 
   /**
-   * Creates an empty input.
+   * Creates an empty receive buffer.
    *
    * @param memory the buffer, which this object owns until the connection ends
    */
@@ -73,14 +73,20 @@ public final class ConnectionInputBuffer {
     return buffer.remaining() >= bytes;
   }
 
-  /** Waits for the given number of bytes of a message that has already begun. */
+  /**
+   * Waits until the buffer holds the given number of bytes. Used when the first part of a message
+   * has already arrived.
+   */
   public void require(int bytes) throws IOException {
     if (!await(bytes)) {
       throw cutOff();
     }
   }
 
-  /** Returns the buffer that {@link #await} filled, to be consumed with relative gets. */
+  /**
+   * Returns the buffer that {@link #await} filled. The caller consumes the bytes with the buffer's
+   * relative {@code get} methods.
+   */
   public ByteBuffer bytes() {
     return buffer;
   }

@@ -13,18 +13,20 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread pool of one connection, in the leader/followers style. One thread at a time has the
- * reader role. The reader reads a request from the socket, releases the role and executes the
- * request itself, while another thread continues reading. A thread that has finished its request
- * takes the reader role back if the role is still free. A client that sends one request at a time
- * is therefore served by one thread, without a hand-off.
+ * The thread pool of one connection, which uses the leader/followers pattern. One thread at a time
+ * has the reader role, which is the right to read from the socket. The reader reads a request,
+ * releases the role and executes the request itself. Meanwhile, another thread continues reading.
+ * After a thread finishes its request, it takes the reader role back if the role is still free. If
+ * a client sends one request at a time, a single thread therefore serves that client without a
+ * hand-off.
  *
- * <p>The {@link Worker} decides whether another thread is woken when the reader role is released.
- * If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a
- * thread later.
+ * <p>When a thread releases the reader role, the {@link Worker} decides whether to wake another
+ * thread. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled}
+ * wakes a thread later.
  *
- * <p>The reader role can also be {@linkplain Worker#lendsRole lent} to a reader outside the pool.
- * While the role is lent, no thread of the pool reads, and the pool may have no threads at all.
+ * <p>The pool can also {@linkplain Worker#lendsRole lend} the reader role to a reader outside the
+ * pool. As long as an outside reader has the role, no pool thread reads, and the pool may have no
+ * threads at all.
  *
  * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
  * thread has exited; the last thread runs {@link Worker#over}. {@link #lead} must be called even
@@ -48,16 +50,17 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether the reader role should be lent to a reader outside the pool. The outside
-     * reader has not been notified yet. Called on the thread that has the reader role.
+     * Returns whether the pool should lend the reader role (the right to read the socket) to a
+     * reader outside the pool. The pool calls this method before the outside reader is notified.
+     * The call runs on the thread that has the reader role.
      */
     default boolean lendsRole() {
       return false;
     }
 
     /**
-     * Called when the reader role has been lent and the previous reader thread has left the pool. A
-     * call to {@link #resumeReading} must follow.
+     * Called after the pool has lent the reader role to an outside reader and the previous reader
+     * thread has left the pool. A call to {@link #resumeReading} must follow.
      */
     default void lent() {}
 
@@ -99,7 +102,10 @@ public final class ConnectionThreadPool<T> {
   private final Set<Thread> members = new LinkedHashSet<>();
   private int size;
 
-  /** The number of threads for which the pool's termination does not wait; see {@link #apart}. */
+  /**
+   * The number of threads that are running a task in {@link #apart}. The pool can terminate without
+   * waiting for these threads.
+   */
   private int apart;
 
   /**
@@ -116,7 +122,8 @@ public final class ConnectionThreadPool<T> {
    * @param name the name that threads have while they work in this pool
    * @param threads an executor that starts a thread immediately for each task
    * @param limit the maximum number of threads
-   * @param extras the quota, shared by all pools, for threads beyond the first of each pool
+   * @param extras the thread quota that all pools share; the first thread of each pool does not
+   *     count against it
    */
   public ConnectionThreadPool(
       Worker<T> duty, String name, Executor threads, int limit, ResourceUsageLimiter extras) {
@@ -128,8 +135,8 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Runs the caller as the pool's first thread, with the reader role, until the thread is no longer
-   * needed.
+   * Makes the calling thread the pool's first thread and its first reader. Returns when the pool no
+   * longer needs the calling thread.
    */
   public void lead() {
     lock.lock();
@@ -143,16 +150,17 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Takes back the lent reader role. The calling thread then reads requests, unless the pool has
-   * been shut down.
+   * Takes the reader role back from the reader outside the pool. The calling thread starts reading
+   * requests, unless the pool has been shut down.
    */
   public void resumeReading() {
     work(!dismissed);
   }
 
   /**
-   * Wakes a thread if the reader role has been free since the previous call. A role that stays free
-   * means that all threads are busy with their requests. Called periodically by a single thread.
+   * Wakes a thread if no thread has been reading requests since the previous call to this method.
+   * If no thread takes the reader role, all threads are busy with their requests. A single thread
+   * calls this method periodically.
    */
   public void wakeReaderIfStalled() {
     int now = turns.get();
@@ -351,8 +359,8 @@ public final class ConnectionThreadPool<T> {
   /**
    * Removes the current thread from the pool.
    *
-   * @param lends whether the thread lends the reader role, in which case its place in the pool
-   *     stays reserved for the outside reader
+   * @param lends whether the thread lends the reader role to a reader outside the pool; if true,
+   *     the pool reserves the thread's slot for that reader
    */
   private void leave(Member self, boolean lends) {
     lock.lock();
@@ -395,7 +403,7 @@ public final class ConnectionThreadPool<T> {
     private final String ownName;
     private final Condition wakeUp;
 
-    /** Guarded by the pool's lock. */
+    /** Whether the pool has woken this idle thread. Guarded by the pool's lock. */
     private boolean called;
 
     Member(Thread thread, String ownName, Condition wakeUp) {

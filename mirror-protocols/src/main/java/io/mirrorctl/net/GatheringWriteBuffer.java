@@ -20,8 +20,8 @@ public final class GatheringWriteBuffer implements Closeable {
   private static final int MAX_PARTS = 192;
 
   /**
-   * The buffer accepts no further message once it holds this many data bytes, so that no message is
-   * delayed long by the others.
+   * The number of data bytes at which the buffer stops accepting messages. The limit keeps a
+   * message from waiting long for the other messages.
    */
   private static final long TARGET_DATA_BYTES = 1 << 20;
 
@@ -97,7 +97,8 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Adds the bytes that were staged since the previous call to the gathering write, as one buffer.
+   * Adds the newly staged bytes to the gathering write as one buffer. Bytes are new if they were
+   * staged after the previous call to this method.
    */
   private void closeStaged() {
     int end = staging.position();

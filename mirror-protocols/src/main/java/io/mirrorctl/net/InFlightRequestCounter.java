@@ -17,15 +17,15 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of requests in flight that have no reply yet. This count is separate because the
-   * next request may arrive before {@code inFlight} is decremented.
+   * The number of requests in flight that have no reply yet. This count is separate from {@code
+   * inFlight} because the client's next request may arrive before {@code inFlight} is decremented.
    */
   private final AtomicInteger executing = new AtomicInteger();
 
   /** Requests in flight that arrived before the connection began draining. */
   private final AtomicInteger due = new AtomicInteger();
 
-  /** Guards waiting for the counts to fall and for the connection to end. */
+  /** The lock that threads use to wait until the request counts fall or the connection ends. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition progress = lock.newCondition();
@@ -60,7 +60,7 @@ final class InFlightRequestCounter {
     due.incrementAndGet();
   }
 
-  /** Records that a request has its reply, or will never have one. */
+  /** Records that the reply to a request is ready, or that the request will never get a reply. */
   void done() {
     executing.decrementAndGet();
   }
@@ -77,7 +77,7 @@ final class InFlightRequestCounter {
   /**
    * Records that the reply to a request has been sent or can never be sent.
    *
-   * @param refused whether the request was already marked as {@linkplain #notDue not due}
+   * @param refused whether {@link #notDue} has already recorded the request as rejected
    * @return whether no requests remain
    */
   boolean gone(boolean refused) {

@@ -18,9 +18,9 @@ import java.util.Optional;
 
 /**
  * The listening socket that this process inherited from its parent, according to the protocol of
- * {@code sd_listen_fds(3)}. The parent is systemd for a socket unit, or a client that starts its
- * own server. There is at most one such socket, because the JDK can inherit a socket only through
- * standard input.
+ * {@code sd_listen_fds(3)}. The parent process is either systemd (with a socket unit) or a client
+ * that starts its own server. A process inherits at most one listening socket, because the JDK can
+ * inherit a socket only through standard input.
  */
 public final class InheritedSocket {
   private static final System.Logger LOG = System.getLogger(InheritedSocket.class.getName());
@@ -100,8 +100,8 @@ public final class InheritedSocket {
   }
 
   /**
-   * Closes a socket. Closing the inherited socket makes the JDK close the standard streams too, so
-   * this method preserves them.
+   * Closes a socket and keeps the standard streams open. The JDK would otherwise close the standard
+   * streams together with the inherited socket.
    */
   static void close(ServerSocketChannel socket) throws IOException {
     if (SOCKET.equals(Optional.of(socket)) && socket.isOpen()) {

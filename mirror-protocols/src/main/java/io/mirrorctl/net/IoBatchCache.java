@@ -6,8 +6,8 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A cache that holds one empty batch for reuse by any thread. A thread that blocks while submitting
- * keeps its own batch.
+ * A cache that holds one empty I/O batch for reuse by any thread. If a thread blocks during the
+ * submission of a batch, the thread keeps that batch to itself.
  *
  * <p>Threading: thread-safe.
  */

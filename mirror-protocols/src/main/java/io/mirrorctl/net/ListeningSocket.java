@@ -59,8 +59,9 @@ public final class ListeningSocket implements Closeable {
   }
 
   /**
-   * Wraps a socket that the caller has bound, for servers with their own rules for binding. Closing
-   * the listener closes the socket, but does not remove the file of a Unix socket.
+   * Wraps a socket that the caller has already bound. This method is for servers that have their
+   * own rules for binding. Closing the listener closes the socket, but does not remove the file of
+   * a Unix socket.
    */
   public static ListeningSocket of(ServerSocketChannel bound, Endpoint address) {
     return new ListeningSocket(bound, address, List.of(), null);

@@ -5,8 +5,8 @@ import java.time.Duration;
 
 /**
  * A timer that limits how long a peer may take to send or receive one message. The limit is a base
- * timeout, plus the same timeout again for every 8 MiB. The limit prevents a peer from holding the
- * server's memory for long by transferring an occasional byte.
+ * timeout, plus the same timeout again for every 8 MiB. Without the limit, a peer could transfer
+ * one byte occasionally and so tie up the server's memory for a long time.
  *
  * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
  */

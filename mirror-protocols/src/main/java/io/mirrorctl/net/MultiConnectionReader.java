@@ -42,8 +42,8 @@ public final class MultiConnectionReader
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /**
-   * The number of busy connections per processor up to which dedicated threads are faster than the
-   * shared reader.
+   * The maximum number of busy connections per processor for which one thread per connection is
+   * faster than the shared reader.
    */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
@@ -53,18 +53,20 @@ public final class MultiConnectionReader
    */
   private static final long BLOCKED_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** How long new requests may wait while the reader waits for completions. */
+  /**
+   * The maximum time that the reader waits for I/O completions before it checks for new requests.
+   */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
-   * The interval at which other threads deliver the completions of a thread that is blocked by a
-   * disk.
+   * The interval between attempts to help threads that a disk has blocked. In each attempt, another
+   * thread delivers the I/O completions of the blocked threads.
    */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The period after a blocked submission during which the reading thread hands reading over to
-   * another thread before each submission.
+   * How long the reader stays cautious after a disk has blocked a submission. During this period,
+   * the reading thread wakes another thread to continue reading before it submits a batch.
    */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -102,9 +104,9 @@ public final class MultiConnectionReader
   private final IoBatchCache batches = new IoBatchCache();
 
   /**
-   * A submitted batch with completions that have not been delivered yet. The next reading thread
-   * delivers the completions. If no thread reads next, the thread that stored the batch here
-   * delivers them.
+   * A submitted batch that still has undelivered I/O completions. The next thread that reads
+   * requests delivers the completions. If no thread continues reading, the thread that stored the
+   * batch in this field delivers the completions.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -124,13 +126,14 @@ public final class MultiConnectionReader
   private @Nullable BlockDevice reading;
 
   /**
-   * The time at which completions were last delivered for blocked threads. Used by the watchdog.
+   * The time at which the watchdog last delivered I/O completions on behalf of blocked threads.
+   * Only the watchdog uses this field.
    */
   private long helped;
 
   /**
-   * The ticker time at which a disk last blocked the submitting thread. The disk is likely to block
-   * it again.
+   * The ticker time at which a disk last blocked the submitting thread. A disk that has blocked one
+   * submission is likely to block another.
    */
   private volatile long lastBlockedNanos;
 
@@ -234,8 +237,8 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Returns whether so few connections are busy that each connection and its client can have a
-     * processor of their own.
+     * Returns whether few connections are busy. "Few" means that the host has two processors for
+     * each busy connection: one for the server's thread and one for the client.
      */
     boolean isOneOfFew() {
       return 2 * busy.size() <= PROCESSORS;
@@ -283,8 +286,8 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Reads a request if it can join the current batch. Otherwise returns false, and the connection
-     * is read later.
+     * Reads the connection's next request if the request can join the current batch. If the request
+     * cannot join, this method returns false and the connection is read later.
      */
     private boolean read(Batch batch) {
       if (reading != null && !(reading.equals(device) && batch.hasRoom())) {
@@ -321,9 +324,8 @@ public final class MultiConnectionReader
     private void listen(int operations) {
       SelectionKey known = key;
       try {
-        if (known
-            != null) { // If the key is not stored yet, the next selector event will update the
-          // interest set.
+        // If the key is not stored yet, the next selector event will update the interest set.
+        if (known != null) {
           known.interestOps(operations);
         }
       } catch (CancelledKeyException e) {
@@ -333,8 +335,8 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Collects the next batch. While completions are outstanding, this method alternates between
-   * polling for completions and for requests.
+   * Collects the next batch of requests. As long as earlier I/O is outstanding, this method polls
+   * alternately for I/O completions and for new requests.
    */
   @Override
   public @Nullable Batch next() {

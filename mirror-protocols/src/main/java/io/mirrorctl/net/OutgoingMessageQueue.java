@@ -7,12 +7,14 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The queue of outgoing messages of a connection. A thread that submits a reply while no thread is
- * writing becomes the writer. The writer also sends the replies that other threads submit in the
- * meantime, many in one write. A thread that finds an active writer queues its reply and continues.
- * A writer that must not block hands the writer role to another thread when a write would block.
- * Such a writer also hands over the role when there is a lot to send, because its thread has other
- * connections to serve.
+ * The queue of outgoing messages of a connection. If a thread submits a reply and no other thread
+ * is writing, the submitting thread becomes the writer. The writer also sends the replies that
+ * other threads submit in the meantime, and combines many replies into one write. A thread that
+ * finds an active writer queues its reply and continues.
+ *
+ * <p>Some writers must not block, because their threads have other connections to serve. A
+ * non-blocking writer passes the writer role to another thread if a write would block or if there
+ * is a lot of data to send.
  *
  * <p>Threading: thread-safe. Only {@link #send} blocks, and only in the writer.
  */
@@ -48,13 +50,14 @@ public final class OutgoingMessageQueue<R> {
   /** A listener that is notified of the progress and outcome of sending. */
   public interface SendListener<R> {
     /**
-     * Called when a reply has been sent or can never be sent. The reply's memory can then be
-     * released.
+     * Called when a reply has been sent or can never be sent. The listener may release the reply's
+     * memory.
      */
     void gone(R reply);
 
     /**
-     * Called with the number of bytes when a write is about to start, and with 0 when it has ended.
+     * Called before and after each write. Before the write, the argument is the number of bytes to
+     * send. After the write, the argument is 0.
      */
     void writing(long bytes);
 
@@ -88,9 +91,9 @@ public final class OutgoingMessageQueue<R> {
   private boolean dead;
 
   /**
-   * Creates an empty outbox.
+   * Creates an empty queue.
    *
-   * @param patient runs a writer that has to block on a separate thread
+   * @param patient the executor that provides a separate thread when the writer has to block
    */
   public OutgoingMessageQueue(
       BlockingByteStream transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
@@ -100,7 +103,10 @@ public final class OutgoingMessageQueue<R> {
     this.listener = fate;
   }
 
-  /** Sends a reply, or leaves it to the thread that is already sending. */
+  /**
+   * Sends a reply. If another thread is already sending, this method only queues the reply for that
+   * thread.
+   */
   public void send(R reply) {
     add(reply);
     if (becomesWriter()) {
@@ -128,9 +134,10 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * Closes the outbox and releases the encoder. If a writer is active, that writer releases the
-   * encoder when it finishes. No replies to requests are still queued when this method is called.
-   * Any other queued messages, and messages added later, are dropped.
+   * Closes the queue and releases the encoder. If a writer is active, that writer releases the
+   * encoder when it finishes. By the time this method is called, the queue no longer contains
+   * replies to requests. The queue drops any other messages that it contains, and any messages that
+   * are added later.
    */
   public void close() {
     boolean idle;
@@ -170,8 +177,8 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * Hands the queued replies to the writer. If there are none, releases the writer role and returns
-   * false.
+   * Hands the queued replies to the writer. If the queue is empty, this method releases the writer
+   * role and returns false.
    */
   private boolean takeQueue() {
     lock.lock();
@@ -208,9 +215,9 @@ public final class OutgoingMessageQueue<R> {
     } catch (IOException e) {
       dead = true;
       listener.broken(e);
-    } catch (RuntimeException
-        | Error e) { // The cause may be exhausted memory. Report the connection as broken, or the
-      // client would wait forever.
+    } catch (RuntimeException | Error e) {
+      // The cause may be exhausted memory. Report the connection as broken, or the client would
+      // wait forever.
       dead = true;
       listener.broken(new IOException("a reply cannot be sent: " + e, e));
     } finally {

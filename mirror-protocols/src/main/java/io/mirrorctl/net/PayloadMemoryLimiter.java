@@ -10,11 +10,12 @@ import java.util.concurrent.atomic.AtomicLong;
  * A limit on the payload bytes that a server holds in memory at one time, both in total and per
  * connection.
  *
- * <p>Contract: a connection holds at most its share, except that a single request always fits. All
- * connections together hold at most the limit. As an exception, a connection that holds no memory
- * can always acquire up to {@link #FLOOR} bytes, so that clients that have stopped reading cannot
- * starve the others. Waiting connections are served in order of arrival, and bytes granted above
- * the limit do not delay a waiting connection.
+ * <p>Contract: each connection stays within the per-connection limit, except that a single request
+ * is always allowed. All connections together stay within the total limit, with one exception: a
+ * connection that holds no memory can always acquire up to {@link #FLOOR} bytes. This guaranteed
+ * minimum prevents clients that have stopped reading from starving other clients. Connections that
+ * wait for memory are served in order of arrival. Bytes that were granted above the total limit do
+ * not delay a waiting connection.
  *
  * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
  * number of threads may release them.
@@ -38,7 +39,10 @@ public final class PayloadMemoryLimiter {
    */
   private final AtomicLong floorBytes = new AtomicLong();
 
-  /** The waiting shares, in order of arrival. Guarded by its own monitor. */
+  /**
+   * The shares of the connections that are waiting for memory, in order of arrival. Access is
+   * synchronized on this queue.
+   */
   private final ArrayDeque<Share> waiting = new ArrayDeque<>();
 
   private volatile boolean hasWaiters;
@@ -58,7 +62,10 @@ public final class PayloadMemoryLimiter {
     return used.get() + floorBytes.get();
   }
 
-  /** Grants bytes, in order of arrival, to the waiting shares whose requests now fit. */
+  /**
+   * Grants memory to the waiting connections whose requests now fit within the limits. Connections
+   * are served in order of arrival.
+   */
   private void serve() {
     List<Runnable> served = new ArrayList<>();
     synchronized (waiting) {

@@ -20,23 +20,24 @@ import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connected socket, with blocking reads and writes, that can detect whether its peer is still
+ * A connected socket that offers blocking reads and writes and can detect whether its peer is still
  * connected.
  *
- * <p>The only way to see that a peer has closed its side is to read all the data that it sent. Some
- * callers need to know whether the peer is still connected, for example a second connection that
- * may replace this connection. Such a caller calls {@link #requestOpenCheck} and then polls {@link
- * #wasOpenAfter} until the answer is certain. To support this check, the underlying socket is
- * non-blocking, and a reader that is waiting for data can be woken to read again.
+ * <p>A socket reveals that the peer has closed its side only after all of the peer's data has been
+ * read. Some callers need to know whether the peer is still connected; one example is a second
+ * connection that may replace this connection. To find out, a caller calls {@link
+ * #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. The
+ * underlying socket is non-blocking, so that {@link #requestOpenCheck} can wake a waiting reader
+ * and make it read again.
  *
  * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
  * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. A client whose connection fails
-   * silently takes longer than this to reconnect, because it first waits for a reply or for its own
-   * timeouts.
+   * How long a remote peer may be silent and still count as alive. If a connection fails silently,
+   * the client needs more than this time to reconnect, because the client first waits for a reply
+   * or a timeout.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -47,8 +48,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(60, 10, 3);
 
   /**
-   * The keepalive settings used while another client waits for this connection to end. These
-   * settings detect a dead peer after three seconds.
+   * The keepalive settings that apply when another client is waiting for this connection to end.
+   * These settings detect a dead peer after three seconds.
    */
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
@@ -60,8 +61,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * Even when {@link #setWaitBeforeRead} is enabled, one in this many reads is attempted without
-   * waiting first.
+   * The interval, in reads, at which the reader tries to read without waiting first, even if {@link
+   * #setWaitBeforeRead} is enabled.
    */
   private static final int TRY_EVERY = 8;
 
@@ -93,7 +94,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private final boolean local;
 
   /**
-   * The registration with the shared reader, which may read instead of the connection's own reader.
+   * This socket's registration with the {@code MultiConnectionReader}, which may read from the
+   * socket in place of the connection's own thread.
    */
   private volatile MultiConnectionReader.@Nullable Registration registration;
 
@@ -156,17 +158,17 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reader waits for the socket to become readable before a read that is expected
-   * to find no data. Waiting first saves a system call when the expectation is right. An immediate
-   * read is still tried occasionally.
+   * Sets whether the reader first waits for the socket to become readable when the reader expects
+   * the socket to be empty. If the socket is indeed empty, waiting first saves a system call. The
+   * reader still occasionally tries a read without waiting.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
   }
 
   /**
-   * Sets whether a read busy-polls the socket before it sleeps. Polling is skipped while it does
-   * not pay off.
+   * Sets whether the reading thread busy-polls the socket before the thread sleeps. The thread
+   * skips polling for a while after unsuccessful polls.
    */
   void poll(boolean value) {
     polls = value;
@@ -203,8 +205,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Returns whether the peer's side of the connection was certainly still open at the given time.
-   * The connection is known to have been open if a later read found neither data nor the end of the
-   * stream. The same is true if a later read drained the socket and the next read found more data.
+   * The connection is known to have been open in either of two cases: a later read found neither
+   * data nor the end of the stream, or a later read emptied the socket and the following read found
+   * more data.
    *
    * @param time the ticker time in nanoseconds
    */
@@ -213,9 +216,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer was certainly alive at the given time. In addition to {@link
-   * #wasOpenAfter}, a remote peer must have sent data recently, because its host or the network may
-   * have failed silently.
+   * Returns whether the peer was certainly alive at the given time. A peer counts as alive only if
+   * {@link #wasOpenAfter} returns true. A remote peer must also have sent data recently, because
+   * its host or the network may have failed silently.
    */
   public boolean wasAliveAfter(long time) {
     return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < SILENCE_NANOS);
@@ -396,10 +399,10 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Decides whether a reader briefly busy-polls its socket before it sleeps. A client on this host
-   * that waits for each reply often sends its next request faster than a thread can wake up.
-   * Polling costs processor time, so after each unsuccessful poll it is skipped for an increasing
-   * number of reads.
+   * A heuristic that decides whether a reader briefly busy-polls its socket before the reader
+   * sleeps. Polling helps with a local client that waits for each reply, because the client's next
+   * request often arrives faster than a thread can wake up. Polling costs processor time, so after
+   * each unsuccessful poll the reader skips polling for an increasing number of reads.
    *
    * <p>Threading: used by the reading thread.
    */

@@ -1,19 +1,19 @@
 package io.mirrorctl.net;
 
 /**
- * A heuristic that infers from the arrival of requests whether a client keeps several requests in
- * flight. A client that waits for each reply is best served by one thread, because needlessly
- * waking a second reader costs more than the rest of a small request.
+ * A heuristic that detects whether a client keeps several requests in flight. The heuristic
+ * observes how the requests arrive. If a client waits for each reply, one thread serves that client
+ * best, because waking a second reader costs more than all other work for a small request.
  *
  * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
  * until the {@link ConnectionWatchdog} notices it.
  *
- * <p>Threading: used by the thread that has the reader role.
+ * <p>Threading: used by the thread that currently reads from the connection.
  */
 public final class PipeliningDetector {
   /**
-   * The number of consecutive single requests after which a client is assumed to send one request
-   * at a time.
+   * The threshold for assuming that a client sends one request at a time. The detector makes this
+   * assumption after this many consecutive requests have each arrived alone.
    */
   private static final int SINGLE_REQUEST_THRESHOLD = 16;
 

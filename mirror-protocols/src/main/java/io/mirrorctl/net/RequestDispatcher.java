@@ -16,15 +16,15 @@ import org.jspecify.annotations.Nullable;
  * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
  * that have to block run on {@link ConnectionThreadPool}.
  *
- * <p>A dispatcher ends in one of two ways. The dispatcher is <em>cut</em> (aborted) if the peer has
- * disconnected, has violated the protocol or has timed out. A cut dispatcher closes the socket,
- * abandons the requests that have not started, and waits for the requests in flight on a device.
- * The dispatcher is <em>drained</em> if the peer requests a disconnect or the resource that the
- * peer uses is removed. A draining dispatcher first completes and answers every request that it has
- * read.
+ * <p>A dispatcher ends by being either aborted or drained. The dispatcher is aborted (<em>cut</em>)
+ * if the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
+ * closes the socket, abandons the requests that have not started, and waits for the requests in
+ * flight on a device. The dispatcher is <em>drained</em> if the peer asks to disconnect, or if the
+ * peer's resource is removed. Before a draining dispatcher ends, it completes and answers every
+ * request that it has read.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
- * which may be before the dispatcher ends. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once. That call returns when the dispatcher no longer
+ * needs the calling thread, possibly before the dispatcher ends. The other methods are thread-safe.
  *
  * @param <Q> the type of a request
  * @param <R> the type of a reply or other message to the peer
@@ -59,15 +59,16 @@ public final class RequestDispatcher<Q, R>
 
     /**
      * Returns whether a request has partly arrived and can be completed by a later call to {@link
-     * #tryNext}. The rest of such a request must arrive within the stall limit.
+     * #tryNext}. The rest of a partly received request must arrive within the time limit for one
+     * message ({@code stallLimit}).
      */
     default boolean awaitsRest() {
       return false;
     }
 
     /**
-     * Returns whether a partly received message has exceeded the stall limit at the given ticker
-     * time.
+     * Returns whether a partly received message is overdue at the given ticker time. The time limit
+     * is {@code stallLimit}, plus extra time for a large message.
      */
     boolean isStalled(long now);
 
@@ -90,9 +91,10 @@ public final class RequestDispatcher<Q, R>
     Q refused(Q request);
 
     /**
-     * Starts a request when the batch is next submitted. {@link RequestDispatcher#ended} or {@link
-     * RequestDispatcher#executeOnThread} reports the outcome. Returns false, and does nothing, if a
-     * thread must execute the request.
+     * Adds a request to the batch, so that the request starts when the batch is submitted. The
+     * protocol later reports the outcome by calling {@link RequestDispatcher#ended} or {@link
+     * RequestDispatcher#executeOnThread}. If the request needs a thread that can block, this method
+     * does nothing and returns false.
      */
     boolean start(Q request, Batch batch);
 
@@ -100,8 +102,8 @@ public final class RequestDispatcher<Q, R>
     R reply(Q request);
 
     /**
-     * Called when a reply has been sent or can never be sent. Returns the kind of work that the
-     * reply completed.
+     * Called when a reply has been sent or can never be sent. Returns the kind of request, if any,
+     * that the reply answered.
      */
     Ended gone(R reply);
 
@@ -112,7 +114,7 @@ public final class RequestDispatcher<Q, R>
     default void wasCut(String why) {}
   }
 
-  /** The kind of work that a sent message completes. */
+  /** The kind of request, if any, that an outgoing message answers. */
   public enum Ended {
     REQUEST,
     /** A request that was rejected because the dispatcher was about to end. */
@@ -121,9 +123,9 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * A unit of work that a thread executes after it has stopped being the connection's reader. The
-   * work is either a batch or a single request, but never both, because a batch may block its
-   * thread and must not delay another request.
+   * A unit of work that a thread executes after it has stopped reading from the connection. The
+   * work is either a batch or a single request. The work is never both, because a batch may block
+   * its thread and would delay the single request.
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
@@ -140,7 +142,7 @@ public final class RequestDispatcher<Q, R>
 
   private enum State {
     OPEN,
-    /** Requests that were already read are completed, and new requests are rejected. */
+    /** The dispatcher completes the requests that it has already read, and rejects new requests. */
     DRAINING,
     /** No more requests are started. */
     CUT
@@ -302,7 +304,7 @@ public final class RequestDispatcher<Q, R>
     return tally.awaitOver(nanos);
   }
 
-  /** Reads and starts requests for as long as none has to block. */
+  /** Reads and starts requests until a request needs to block. */
   @Override
   public @Nullable Work<Q> next() {
     Q request = postponed == null ? read(false) : postponed;
@@ -374,8 +376,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Starts the other requests that have already arrived, up to the first that cannot join the
-   * batch.
+   * Adds further requests that have already arrived to the batch. Stops at the first request that
+   * cannot join the batch.
    */
   private void startMore(Batch batch) {
     Q request;
@@ -458,8 +460,9 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Counts a request as in flight, and then checks the state. If another thread ends the dispatcher
-   * concurrently, either that thread sees the request or this method sees the new state.
+   * Counts a request as in flight, and then checks whether the dispatcher is ending. Another thread
+   * may end the dispatcher concurrently, but the order of the two steps guarantees that either the
+   * other thread sees the request or this method sees the new state.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();
@@ -508,8 +511,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Sends a message that is not a reply to a request, without blocking. The outcome of such a
-   * message is {@link Ended#NOTHING}.
+   * Sends a message that is not a reply to a request. This method does not block. Because the
+   * message answers no request, its outcome is {@link Ended#NOTHING}.
    */
   public void send(R message) {
     outbox.add(message);

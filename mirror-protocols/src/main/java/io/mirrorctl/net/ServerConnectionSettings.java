@@ -7,9 +7,10 @@ import java.util.Optional;
 /**
  * The resources and limits that a server gives each of its connections.
  *
- * @param watch monitors all connections
- * @param reader the shared reader for quiet connections, if there is one
- * @param extraThreads the threads that all connections together may use beyond one thread each
+ * @param watch the watchdog that monitors all connections
+ * @param reader the shared reader, if there is one, for connections that send one request at a time
+ * @param extraThreads the limit on additional threads, which all connections share; the first
+ *     thread of each connection does not count
  * @param requests the maximum number of requests in flight on one connection
  * @param stallLimit how long a peer may take to transfer a message; see {@link
  *     MessageTransferTimeout}

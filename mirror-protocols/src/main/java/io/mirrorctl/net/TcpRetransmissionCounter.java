@@ -27,8 +27,8 @@ public final class TcpRetransmissionCounter {
   private TcpRetransmissionCounter() {}
 
   /**
-   * Returns the number of retransmissions on a connection since its peer last responded, or 0 if it
-   * is unknown.
+   * Returns the number of retransmissions on a connection since the peer last responded. Returns 0
+   * if the number cannot be determined.
    */
   public static int of(SocketChannel socket) {
     try {
@@ -64,8 +64,8 @@ public final class TcpRetransmissionCounter {
   }
 
   /**
-   * Formats an address as it appears in the tables. The IPv6 table puts a prefix before an IPv4
-   * address.
+   * Formats an address as it appears in the kernel's TCP tables, {@code /proc/self/net/tcp} and
+   * {@code tcp6}. The IPv6 table puts a prefix before an IPv4 address.
    */
   private static String end(InetSocketAddress address) {
     ByteBuffer bytes = ByteBuffer.wrap(address.getAddress().getAddress());

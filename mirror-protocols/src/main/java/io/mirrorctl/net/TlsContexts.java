@@ -98,9 +98,9 @@ public final class TlsContexts {
   }
 
   /**
-   * Returns the time at which a certificate file expires. A chain expires as soon as any of its
-   * certificates does. A list of authorities may contain retired authorities, so the list expires
-   * only when all its certificates have expired.
+   * Returns the time at which a certificate file expires. A certificate chain expires as soon as
+   * any of its certificates expires. A list of certificate authorities may contain retired
+   * authorities, so the list expires only when all its certificates have expired.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);
@@ -146,10 +146,10 @@ public final class TlsContexts {
    * A trust manager that verifies client certificates without sending clients the list of accepted
    * authorities.
    *
-   * <p>The list is an optional hint in TLS, and it causes failures. A GnuTLS client (libnbd, QEMU)
-   * that receives the list searches for a certificate whose key matches the signature schemes
-   * offered with it. The client does not consider RSA-PSS a match for its RSA key, and so sends no
-   * certificate at all.
+   * <p>In TLS, the list of authorities is an optional hint, and sending the list causes failures.
+   * When a GnuTLS client (libnbd, QEMU) receives the list, the client searches for a certificate
+   * whose key matches one of the server's signature schemes. GnuTLS does not consider the RSA-PSS
+   * scheme a match for an RSA key, so the client sends no certificate at all.
    */
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager delegate;

@@ -3,12 +3,13 @@ package io.mirrorctl.net;
 import java.security.Security;
 
 /**
- * A setting that makes TLS 1.3 keys last as long as their connection, as TLS 1.2 keys do.
+ * A setting that disables TLS 1.3 key updates, so that a connection keeps the same keys for its
+ * lifetime, as in TLS 1.2.
  *
  * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request
  * with every record until the update arrives. Other NBD servers and clients use GnuTLS, which
  * closes a connection that carries more than eight key update requests per second. GnuTLS can also
- * corrupt the data that is being transferred at that moment.
+ * corrupt the data that is in transit when those requests arrive.
  */
 public final class TlsKeys {
   private static final String NEVER = "KeyUpdate 2^62";
@@ -16,9 +17,9 @@ public final class TlsKeys {
   private TlsKeys() {}
 
   /**
-   * Disables key updates. Must be called before this process uses TLS at all, because Java reads
-   * the setting only once. A node calls this method when it starts, which is too late in a program
-   * that has already used TLS.
+   * Disables TLS key updates. This method must be called before the process first uses TLS, because
+   * Java reads the setting only once. A node calls this method at startup, but that call has no
+   * effect if the surrounding program has already used TLS.
    */
   public static void keep() {
     Security.setProperty(

@@ -49,7 +49,7 @@ final class TlsRecordChannel implements ByteChannel {
   // State of the flushing thread.
   private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
 
-  /** Guards the following field. Never held while waiting for the peer. */
+  /** Guards the {@code leaving} buffer. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
   /** Written data that is queued behind the data being sent. */
@@ -142,16 +142,17 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Records that the handshake is complete. From now on, written data waits for {@link #flush}, and
-   * another handshake is rejected.
+   * Records that the handshake is complete. After this call, the channel buffers written data until
+   * {@link #flush} is called, and rejects any further handshake.
    */
   void handshakeComplete() {
     handshakeComplete = true;
   }
 
   /**
-   * Writes data. Never blocks once the handshake is {@link #handshakeComplete complete}, because
-   * the reading thread also calls this method, for responses that TLS generates automatically.
+   * Writes data. After the handshake is {@link #handshakeComplete complete}, this method never
+   * blocks. Blocking is not allowed because the reading thread also calls this method, to write the
+   * responses that TLS generates automatically.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {
@@ -189,8 +190,8 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Moves the data written since the previous call into the send buffer, and returns whether there
-   * is any data to send.
+   * Moves newly written data into the send buffer, and returns whether there is any data to send.
+   * Data is new if it was written after the previous call.
    */
   private boolean swapBuffers() {
     lock.lock();

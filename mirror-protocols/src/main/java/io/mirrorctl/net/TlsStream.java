@@ -30,8 +30,8 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its buffer. The TLS layer can hold the rest of a record only after
-   * such a read.
+   * Whether the last read filled its destination buffer. If the buffer was not filled, the TLS
+   * layer cannot be holding the rest of a record.
    */
   private boolean wasFull;
 
@@ -65,8 +65,8 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   /**
-   * Selects heap buffers, because a direct buffer that the library frees automatically could still
-   * be in use elsewhere.
+   * Configures the TLS library to use heap buffers. The library frees direct buffers automatically,
+   * and could free a buffer that is still in use elsewhere.
    */
   private static <T extends TlsChannelBuilder<T>> T onHeap(T builder) {
     return builder
@@ -101,8 +101,9 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   /**
-   * Enlarges the buffers so that one {@link #writeNow} can send, and one read can receive, the
-   * given number of bytes. Must be called immediately after the handshake.
+   * Enlarges the buffers to fit the given number of bytes. One {@link #writeNow} call can then send
+   * that many bytes, and one read can receive that many. This method must be called immediately
+   * after the handshake.
    */
   public void enlargeBuffers(int bytes) {
     records.enlargeBuffers(bytes + SPARE_BYTES);
@@ -165,7 +166,7 @@ public final class TlsStream extends BlockingByteStream {
     write(new ByteBuffer[] {from}, 1);
   }
 
-  /** Writes the buffers, after any data that is left over from earlier writes. */
+  /** Writes any data that is left over from earlier writes, and then writes the given buffers. */
   @Override
   public void write(ByteBuffer[] from, int count) throws IOException {
     records.flush();

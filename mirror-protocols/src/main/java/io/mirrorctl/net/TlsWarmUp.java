@@ -21,8 +21,9 @@ final class TlsWarmUp {
   private TlsWarmUp() {}
 
   /**
-   * Runs a handshake between two engines of the context, on the first call only. The handshake
-   * proceeds as far as the context's certificates allow.
+   * Runs an in-memory handshake between two TLS engines that use the given context. Only the first
+   * call has an effect. The handshake may stop early if the context's certificates do not allow it
+   * to complete.
    */
   static void once(SSLContext context) {
     if (STARTED.getAndSet(true)) {

@@ -19,9 +19,9 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The commands that change blocks atomically. COMPARE AND WRITE and ORWRITE read and update the
- * blocks while no other initiator, node or NBD client can write to them. WRITE ATOMIC writes either
- * all of its blocks or none, regardless of failures.
+ * The commands that change blocks atomically. COMPARE AND WRITE and ORWRITE read and then update
+ * blocks. No other initiator, node or NBD client can write to the blocks between the read and the
+ * update. WRITE ATOMIC writes either all of its blocks or none, regardless of failures.
  */
 final class AtomicWriteCommands {
   static final List<Opcode> COMMANDS =

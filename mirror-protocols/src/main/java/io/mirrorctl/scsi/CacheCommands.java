@@ -39,8 +39,8 @@ final class CacheCommands {
   }
 
   /**
-   * Handles PRE-FETCH by returning GOOD, which for this command means that the cache has no room
-   * for the blocks. A mirror has no cache.
+   * Handles PRE-FETCH by returning the status GOOD. For PRE-FETCH, GOOD means that the cache has no
+   * room for the blocks. A mirror has no cache.
    */
   private static ScsiResult fetch(ScsiTask task) {
     return ScsiResult.GOOD;

@@ -34,16 +34,16 @@ enum CommandAccessType {
   /** Commands that erase the medium. Erasing is allowed even after a failed sanitize operation. */
   SANITIZE,
   /**
-   * Commands that read and write other logical units: EXTENDED COPY. Each of those units checks the
-   * access against its own LUN record.
+   * Commands that read and write other logical units: EXTENDED COPY. Each source or destination
+   * unit checks the access against its own state (LUN record).
    */
   COPY,
   /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */
   REGISTRATION;
 
   /**
-   * Returns the most restrictive access state in which a port group accepts the command, unless the
-   * command's table entry overrides it.
+   * Returns the most restrictive ALUA state in which a port group still accepts commands of this
+   * type. An entry in the command table can override this state for a single command.
    */
   AccessState lastAllowedState() {
     return switch (this) {

@@ -11,9 +11,9 @@ import java.io.IOException;
 /** The mapping from block device errors to the status and sense data that initiators receive. */
 final class DeviceErrorToSenseMapper {
   /**
-   * The sense INTERNAL TARGET FAILURE, after which initiators do not retry the command on any path.
-   * Retries must be prevented because a flush that has reported data loss would return GOOD when
-   * retried.
+   * The sense INTERNAL TARGET FAILURE, which stops initiators from retrying the command on any
+   * path. A flush that has reported data loss must not be retried, because the retry would return
+   * GOOD.
    */
   static final Sense FINAL = Sense.INTERNAL_FAILURE;
 
@@ -40,8 +40,8 @@ final class DeviceErrorToSenseMapper {
   }
 
   /**
-   * Returns the refusal for a device whose size is currently 0. This method sends a request to the
-   * device to learn why the device is unavailable.
+   * Returns the SCSI error to report for a device whose size is currently 0. This method sends a
+   * request to the device to learn why the device is unavailable.
    */
   static ScsiStatusException unavailable(ScsiTask task) {
     try {

@@ -59,8 +59,8 @@ final class ExtendedCopy {
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * The COPY ABORTED sense for a unit or block that the initiator cannot see, or for a unit that
-   * this head does not currently serve.
+   * The COPY ABORTED sense for an unreachable unit or block. Either the initiator cannot see the
+   * unit or block, or this head does not currently serve the unit.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 
@@ -110,9 +110,8 @@ final class ExtendedCopy {
       done = true;
     } catch (CheckCondition e) {
       throw e;
-    } catch (ScsiStatusException
-        | ClientLivenessLease.ExpiredException
-        | OutOfMemoryError e) { // These failures would cause the command to be retried.
+    } catch (ScsiStatusException | ClientLivenessLease.ExpiredException | OutOfMemoryError e) {
+      // These failures would cause the command to be retried.
       if (result.hasBegun()) {
         throw new CheckCondition(NOT_RETRYABLE);
       }
@@ -220,8 +219,8 @@ final class ExtendedCopy {
     data.putShort(8, (short) ExtendedCopyParameters.MAX_UNITS)
         .putShort(10, (short) ExtendedCopyParameters.MAX_SEGMENTS);
     data.putInt(12, ExtendedCopyParameters.MAX_BYTES);
-    data.putInt(16, 0xffff * task.unit().blockSize()); // Maximum segment length
-    // Maximum number of concurrent copies
+    // Maximum segment length Maximum number of concurrent copies
+    data.putInt(16, 0xffff * task.unit().blockSize());
     data.putShort(34, (short) ExtendedCopyResults.MAX_RESULTS)
         .put(36, (byte) ExtendedCopyResults.MAX_RESULTS);
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
@@ -230,10 +229,10 @@ final class ExtendedCopy {
   }
 
   /**
-   * The source and destination units of a copy, which may be the same unit. Each piece of the copy
-   * locks the LUN records of both units against changes. To avoid deadlock, all commands take these
-   * locks in the same order. Each piece is checked against the records as a read of the source and
-   * a write of the destination.
+   * The source and destination units of a copy, which may be the same unit. The copy proceeds in
+   * pieces. During each piece, the LUN records of both units are locked against changes. To avoid
+   * deadlock, all commands lock LUN records in the same order. Each piece needs read access
+   * according to the source's record, and write access according to the destination's record.
    */
   private static final class CopyUnits {
     /**

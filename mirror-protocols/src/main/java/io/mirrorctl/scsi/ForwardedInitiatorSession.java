@@ -4,9 +4,9 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * A session of another head, whose commands this head executes. The other head reports unit
- * attentions to the initiator; this head checks the session's commands only against the LUN
- * records.
+ * A session that belongs to another head and whose commands this head executes. The other head
+ * reports unit attentions to the initiator. This head checks the forwarded commands only against
+ * the LUN records.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -22,10 +22,10 @@ public final class ForwardedInitiatorSession implements Closeable {
    * Accepts a command; see {@link Nexus#take}.
    *
    * @param unit the {@link LogicalUnitProperties#identity} of the command's unit
-   * @param version the version of the LUN record under which the other head admitted the command,
-   *     or 0 if that head runs an earlier release. If any commands have been aborted since that
-   *     version, this command changes nothing and its result is null. Only the other head knows
-   *     whether this command was among the aborted ones.
+   * @param version the LUN record's version when the other head admitted the command, or 0 if the
+   *     other head runs an earlier release. If any commands have been aborted since the other head
+   *     admitted this command, this command changes nothing and its result is null. Only the other
+   *     head knows whether this command was among the aborted ones.
    */
   public ScsiCommand take(UUID unit, byte[] cdb, long version) {
     ScsiCommand taken = nexus.take(unit, cdb, version);
@@ -44,8 +44,8 @@ public final class ForwardedInitiatorSession implements Closeable {
 
   /**
    * Records that the session sends no more commands. Commands that the session has already sent may
-   * still be accepted. The session's reservations and other state remain, because the session
-   * continues at its own head.
+   * still be accepted. The session's reservations and other state remain, because the session still
+   * exists on the head that the initiator is connected to.
    */
   @Override
   public void close() {

@@ -12,7 +12,7 @@ import java.nio.ByteBuffer;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
-/** A command that is being forwarded to the master of its unit. */
+/** A command that this head is forwarding to the master head of the command's logical unit. */
 class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand {
   private final ScsiTask task;
 

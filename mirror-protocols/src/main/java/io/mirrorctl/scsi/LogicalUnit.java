@@ -47,13 +47,15 @@ public final class LogicalUnit {
   private final ScsiSanitizeWorker sanitizer;
 
   /**
-   * The number of blocks as last seen while the device was available, or as reported by the master.
+   * The last known number of blocks. The value comes from the device when the device is available,
+   * or from a report by the master head.
    */
   private final AtomicLong blocks;
 
   /**
-   * The nexuses that logged in while the unit had no size. Their initiators may have registered the
-   * disk with a capacity of 0, and must be notified when the size is known.
+   * The nexuses that logged in when the unit's size was not yet known. The initiators of these
+   * nexuses may have registered the disk with a capacity of 0, and must be notified once the size
+   * is known.
    */
   private final Set<LunNexusState> withoutSize = ConcurrentHashMap.newKeySet();
 
@@ -61,7 +63,7 @@ public final class LogicalUnit {
   private final UnflushedLosses losses;
   private final SplitWriteRangeLock longWrites;
 
-  /** The version of the last LUN record change that may have aborted commands. */
+  /** The LUN record's version after the most recent change that may have aborted commands. */
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
@@ -157,9 +159,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether the change is a reset that another head executed, so that the commands of this
-   * nexus still have to be aborted here. Forwarded commands are excluded, because the head that
-   * owns their session aborts them.
+   * Returns whether the change is a reset that another head executed. After a reset on another
+   * head, this head still has to abort the nexus's commands. Forwarded commands are excluded,
+   * because the head that owns their session aborts them.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -168,9 +170,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether commands may have been aborted since the given version of the LUN record. A
-   * version higher than the current version comes from an earlier record that was lost, so the
-   * result is then true.
+   * Returns whether commands may have been aborted since the given version of the LUN record. The
+   * result is also true if the given version is higher than the current version, because the given
+   * version must come from a lost, earlier record.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();
@@ -202,7 +204,7 @@ public final class LogicalUnit {
     return !groups.equals(PortGroups.ONE_HEAD);
   }
 
-  /** Returns the refusal that initiators receive when this head cannot reach the medium. */
+  /** Returns the SCSI error that initiators receive when this head cannot reach the medium. */
   ScsiStatusException notReady() {
     // Another head is about to become the master, and the retry will be forwarded to it.
     if (groups.proxy() != null) {
@@ -211,7 +213,7 @@ public final class LogicalUnit {
     return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
   }
 
-  /** Returns the ports of all heads through which a target exposes the unit. */
+  /** Returns the ports through which a target exposes the unit. The list covers all heads. */
   List<TargetPort> ports(String target) {
     return groups.by(state.record()).stream()
         .flatMap(group -> group.ports().stream())
@@ -240,8 +242,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns the current number of whole blocks of the device, and notifies all nexuses if it has
-   * changed.
+   * Returns the device's current size in whole blocks. If the size has changed, this method also
+   * notifies all nexuses.
    */
   long blocks() {
     long now = device.sizeBytes() / shape.blockSize();
@@ -250,8 +252,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * Records the number of blocks that the master reports. This head uses the reported number while
-   * it cannot reach the device.
+   * Records the number of blocks that the master head reports. This head uses the reported number
+   * whenever it cannot reach the device itself.
    */
   void onMasterCapacity(long now) {
     if (blocks() == 0) {

@@ -31,7 +31,7 @@ public interface LunMasterCommandForwarder {
     /** Returns the command's CDB. */
     byte[] cdb();
 
-    /** Returns the {@code LunRecord.version} under which this head admitted the command. */
+    /** Returns the value that {@code LunRecord.version} had when this head admitted the command. */
     long version();
 
     /** Returns the data that the initiator has sent, or null if there is none. */
@@ -63,10 +63,10 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command is a visit, which is a command forwarded to the head that
-     * presumably owns its {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. The result of a
-     * visit is null if the receiving head does not own the ranges, or if the command does not
-     * succeed.
+     * Returns whether the command was forwarded because the receiving head presumably owns the
+     * command's {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. The code calls this kind
+     * of forwarded command a visit. The command's result is null if the receiving head does not own
+     * the ranges, or if the command does not succeed.
      */
     default boolean isVisit() {
       return false;
@@ -79,7 +79,7 @@ public interface LunMasterCommandForwarder {
     default void takeNext() {}
 
     /**
-     * Records the number of blocks that the master has reported for the unit, which is 0 if the
+     * Records the unit's size in blocks, as reported by the master head. The size is 0 if the
      * master does not know it.
      */
     void onCapacityReported(long blocks);
@@ -98,10 +98,11 @@ public interface LunMasterCommandForwarder {
   }
 
   /**
-   * Forwards a command with the next submit of the batch, without blocking.
+   * Adds a command to the batch without blocking; the command is forwarded when the batch is
+   * submitted.
    *
-   * @return false if the command would have to wait, in which case nothing has happened and the
-   *     caller uses {@link #execute} instead
+   * @return false if the command would have to wait. After a false result, nothing has happened and
+   *     the caller uses {@link #execute} instead
    */
   boolean start(Batch batch, ForwardedCommand forwarded);
 
@@ -120,8 +121,8 @@ public interface LunMasterCommandForwarder {
 
   /**
    * Signals that contact with the master was lost, so that the outcome of a forwarded command is
-   * unknown. The command can no longer start. If the command has already locked its range at the
-   * master, newer commands wait for the command to finish.
+   * unknown. If the forwarded command has not started yet, it never will. If the command has
+   * already locked its range at the master, newer commands wait for the command to finish.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

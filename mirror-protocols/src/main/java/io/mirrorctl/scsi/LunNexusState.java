@@ -37,8 +37,8 @@ final class LunNexusState {
   private final LostWriteReporter lost;
 
   /**
-   * The number of times that unflushed writes were lost and the initiator is known to have been
-   * notified. A later flush by the initiator proves that it received the notification.
+   * The number of write-loss events that the initiator certainly knows about. An initiator has
+   * certainly received a loss notification if it sends another flush afterwards.
    */
   private volatile long known;
 
@@ -77,8 +77,8 @@ final class LunNexusState {
   /**
    * Aborts all commands that have arrived so far.
    *
-   * @param with the result with which they end
-   * @return the aborted task set, with which the caller can wait for the commands in flight
+   * @param with the result that the aborted commands get
+   * @return the aborted task set, which lets the caller wait for the commands in flight
    */
   TaskSet abortTasks(ScsiResult with) {
     TaskSet past = tasks.getAndSet(new TaskSet());
@@ -92,7 +92,7 @@ final class LunNexusState {
     lost.flush();
   }
 
-  /** Releases whatever the session holds on the unit; see {@link Nexus#free}. */
+  /** Releases the session's non-persistent state on the unit; see {@link Nexus#free}. */
   void free() throws InterruptedException {
     LunRecordAccessor state = unit.state();
     NexusSession session = nexus.session();
@@ -136,9 +136,9 @@ final class LunNexusState {
   }
 
   /**
-   * A tracker for the losses of unflushed writes to a unit. The tracker remembers how many losses
-   * an initiator knew about when its session ended, because the initiator still relies on its
-   * earlier writes in its next session.
+   * A tracker for events in which a unit lost unflushed writes. When a session ends, the tracker
+   * remembers how many loss events the initiator knew about. The count must outlive the session,
+   * because the initiator still relies on its earlier writes after it reconnects.
    *
    * <p>Threading: safe to call from any thread.
    */
@@ -153,9 +153,7 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /**
-     * The number of times that the device had lost unflushed writes before the unit was created.
-     */
+    /** The number of write-loss events that the device had before the unit was created. */
     private final long first;
 
     /** The departed initiators, with the most recent departure last. */
@@ -168,8 +166,8 @@ final class LunNexusState {
     }
 
     /**
-     * Records that a nexus has ended, and how many losses of unflushed writes its initiator
-     * certainly knows about.
+     * Records that a nexus has ended. Also records the number of write-loss events that the nexus's
+     * initiator certainly knows about.
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
@@ -179,11 +177,11 @@ final class LunNexusState {
     }
 
     /**
-     * Returns how many losses of unflushed writes need not be reported to the initiator of a new
-     * nexus.
+     * Returns the number of write-loss events that a new nexus can skip, because its initiator does
+     * not need to hear about them.
      *
      * @param hasWritten whether the initiator may have written to the unit through this head, even
-     *     if this tracker has no entry for it
+     *     if this tracker has no entry for the initiator
      */
     long reportedTo(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();

@@ -7,8 +7,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 
 /**
- * An I_T nexus: an initiator port that is connected to a target port, together with the logical
- * units that it sees. A nexus is created by a login and closed with its session.
+ * An I_T nexus, which is the connection between an initiator port and a target port. The nexus
+ * includes the logical units that the initiator can see. A nexus is created at login and is closed
+ * when the session ends.
  *
  * <p>Threading: thread-safe.
  */
@@ -39,9 +40,9 @@ public interface Nexus extends Closeable {
   }
 
   /**
-   * Aborts all commands of this nexus to a unit. This implements ABORT TASK SET and, because each
-   * nexus has its own task set, CLEAR TASK SET. The method does not wait, and it does not affect
-   * commands that are accepted later.
+   * Aborts all commands that this nexus has sent to a unit. This method implements ABORT TASK SET.
+   * The method also implements CLEAR TASK SET, because each nexus has its own task set. The method
+   * does not wait, and it does not affect commands that are accepted later.
    *
    * @return the commands being aborted, or empty if there is no such unit
    */
@@ -59,19 +60,20 @@ public interface Nexus extends Closeable {
   PendingAbort resetAll();
 
   /**
-   * Releases the session's holds on all heads. A hold is state that lasts only as long as the
-   * initiator's connection, such as a RESERVE reservation or a prevented medium removal. Call this
-   * method after the initiator's commands have ended and before the logout response is sent. Holds
-   * that cannot be released now are released soon after {@link #close}.
+   * Releases the session's non-persistent state on all heads (the nodes that serve the unit).
+   * Non-persistent state lasts only as long as the initiator's connection; examples are a RESERVE
+   * reservation and the prevention of medium removal. Call this method after the initiator's
+   * commands have ended and before the logout response is sent. State that cannot be released now
+   * is released soon after {@link #close}.
    */
   void free() throws InterruptedException;
 
   /**
-   * Handles the loss of the initiator (SCSI: I_T nexus loss). The session's holds, such as a
-   * RESERVE reservation, are released immediately or soon. The initiator's commands must have
-   * ended.
+   * Handles the loss of the initiator (SCSI: I_T nexus loss). The session's non-persistent state,
+   * such as a RESERVE reservation, is released immediately or shortly afterwards. The initiator's
+   * commands must have ended.
    *
-   * @return a future that completes when the holds have been released on all heads
+   * @return a future that completes when all heads have released the session's non-persistent state
    */
   CompletableFuture<Void> leave();
 

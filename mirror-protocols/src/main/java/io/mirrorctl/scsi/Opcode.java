@@ -14,8 +14,9 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An entry in the table of SCSI commands, which describes everything that must be known about a
- * command before it runs. An entry does not change once the table has been built.
+ * An entry in the table of SCSI commands. The entry describes everything that the target must know
+ * about a command before running the command. An entry does not change once the table has been
+ * built.
  */
 final class Opcode {
   private static final int MAX_CDB_BYTES = 16;
@@ -27,8 +28,8 @@ final class Opcode {
   private final int action;
 
   /**
-   * The mask of the unsupported bits in the first eight CDB bytes. The next field is the mask for
-   * the following eight.
+   * The mask of the unsupported bits in the first eight CDB bytes. {@code unusedTail} is the mask
+   * for bytes 8 to 15.
    */
   private final long unusedHead;
 
@@ -46,17 +47,20 @@ final class Opcode {
   private @Nullable Starter starter;
   private boolean lists;
 
-  /** Computes the number of bytes that a command transfers from its CDB. */
+  /** A function that reads a command's CDB and computes how many bytes the command transfers. */
   @FunctionalInterface
   interface Amount {
     Amount NONE = task -> 0;
 
-    /** All blocks that the CDB specifies, without a limit; see {@link OversizedCommandSplitter}. */
+    /**
+     * The size of all blocks that the CDB specifies. The size has no upper limit; see {@link
+     * OversizedCommandSplitter}.
+     */
     Amount BLOCKS = ScsiTask::bytes;
 
     /**
-     * Returns the same amount with the added requirement that the initiator must not offer more
-     * data.
+     * Returns a strict version of the given transfer length. With a strict length, the initiator
+     * must not offer more data than the command needs.
      */
     static Amount exactly(Amount amount) {
       return new Amount() {
@@ -103,9 +107,9 @@ final class Opcode {
   /**
    * Creates an entry for a command that receives no data from the initiator.
    *
-   * @param usage the hexadecimal mask of the supported bits in each CDB byte; a CDB with other bits
-   *     set is rejected. The first byte is the opcode. A {@code /} before the second byte means
-   *     that its lower five bits are the service action
+   * @param usage the hexadecimal mask of the supported bits in each CDB byte. A CDB is rejected if
+   *     any other bit is set. The first byte of the mask is the opcode. If a {@code /} precedes the
+   *     second byte, the lower five bits of that byte are the service action
    */
   static Opcode of(String name, String usage, CommandAccessType access, Handler handler) {
     byte[] bits = HexFormat.of().parseHex(usage.replaceAll("[ /]", ""));
@@ -119,28 +123,33 @@ final class Opcode {
     return this;
   }
 
-  /** Restricts the command to units with several heads. */
+  /** Restricts the command to units that are served by several nodes (heads). */
   Opcode multiHeadOnly() {
     units = LogicalUnit::hasHeads;
     return this;
   }
 
-  /** Declares that port groups accept the command in this access state and in all better states. */
+  /**
+   * Declares the most restrictive ALUA access state in which a port group accepts the command. The
+   * group also accepts the command in every more permissive state.
+   */
   Opcode acceptedIn(AccessState state) {
     worst = state;
     return this;
   }
 
   /**
-   * Declares that the command addresses the blocks specified in its CDB, which must be within the
-   * unit.
+   * Declares that the command's CDB specifies a range of blocks. The range must be within the unit.
    */
   Opcode at(CdbLayout blocks) {
     span = blocks;
     return this;
   }
 
-  /** Declares that the command addresses the blocks specified in its data, an {@code UnmapList}. */
+  /**
+   * Declares that the command's data is an {@code UnmapList}, which specifies the blocks to operate
+   * on.
+   */
   Opcode listing() {
     lists = true;
     return this;
@@ -168,8 +177,8 @@ final class Opcode {
   }
 
   /**
-   * Declares that the master must execute the command, because the command needs state that only
-   * the master has or can access. Commands that need the medium do not require this declaration.
+   * Declares that the command must run on the unit's master head, because only the master has or
+   * can access the required state. Commands that access the medium do not need this declaration.
    */
   Opcode atMaster() {
     atMaster = true;
@@ -228,7 +237,10 @@ final class Opcode {
     return span;
   }
 
-  /** Returns whether the command's data specifies the blocks; see {@link #listing}. */
+  /**
+   * Returns whether the command's blocks are listed in the command's data instead of the CDB; see
+   * {@link #listing}.
+   */
   boolean lists() {
     return lists;
   }
@@ -242,16 +254,16 @@ final class Opcode {
   }
 
   /**
-   * Returns whether the command is not idempotent, so that initiators must not retry it after an
-   * unknown outcome.
+   * Returns whether the command is not idempotent. An initiator must not retry a non-idempotent
+   * command whose outcome is unknown.
    */
   boolean isOnce() {
     return once;
   }
 
   /**
-   * Returns whether the command must be forwarded to the master in proxy mode, in which only the
-   * master accesses the medium.
+   * Returns whether the command must be forwarded to the master head in proxy mode. In proxy mode,
+   * only the master accesses the medium.
    */
   boolean isForMaster() {
     return atMaster || access.needsMedium();
@@ -263,8 +275,8 @@ final class Opcode {
   }
 
   /**
-   * Returns the starter that begins the command without a thread, or null if the command needs a
-   * thread.
+   * Returns the function that starts the command asynchronously, or null if the command needs its
+   * own thread.
    */
   @Nullable Starter starter() {
     return starter;
@@ -292,8 +304,8 @@ final class Opcode {
   }
 
   /**
-   * Executes a command. The CDB has already been checked against the {@link Opcode}, and the
-   * command's blocks, if any, are within the unit.
+   * A handler that executes a command. Before the handler runs, the CDB has been checked against
+   * the {@link Opcode}. Any blocks that the command addresses are within the unit.
    */
   @FunctionalInterface
   interface Handler {
@@ -306,15 +318,18 @@ final class Opcode {
     ScsiResult run(ScsiTask task) throws ScsiStatusException, IOException;
   }
 
-  /** Starts a command in a batch with other commands, without a thread that waits for it. */
+  /**
+   * A function that starts a command asynchronously, in a batch with other commands. No thread
+   * waits for the command.
+   */
   @FunctionalInterface
   interface Starter {
     /**
      * Adds the command to the batch. {@link ScsiTask#ended} is called when the command has
      * completed.
      *
-     * @return false, without any effect, if the command cannot be batched; its {@link Handler} then
-     *     executes it
+     * @return false if the command cannot be batched. A call that returns false has no effect, and
+     *     the command's {@link Handler} executes the command instead
      */
     boolean start(ScsiTask task, Batch batch);
   }

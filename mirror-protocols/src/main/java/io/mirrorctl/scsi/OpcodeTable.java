@@ -89,7 +89,7 @@ final class OpcodeTable {
     return row != null && row.isSupportedBy(unit) ? row : null;
   }
 
-  /** Returns whether the unit supports an operation code and that code has service actions. */
+  /** Returns whether the given operation code has service actions and is supported by the unit. */
   static boolean hasActions(int opcode, LogicalUnit unit) {
     return ALL.stream()
         .anyMatch(row -> row.code() == opcode && row.hasAction() && row.isSupportedBy(unit));

@@ -8,17 +8,19 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY that transfers more than {@code BlockLimits.TRANSFER_BYTES}. Firmware and
- * hypervisors send such commands without checking that limit. An instance executes the first piece
- * as a separate command, and {@link #rest} returns the remainder.
+ * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.TRANSFER_BYTES} and
+ * is therefore split into pieces. Firmware and hypervisors send oversized commands without checking
+ * the unit's transfer limit. An instance executes the first piece as a separate command, and {@link
+ * #rest} returns the remainder.
  *
- * <p>Each piece is checked against the current LUN record, so a conflicting reservation that is
- * made between two pieces ends the command. Only the first piece reports pending unit attentions.
+ * <p>Each piece is checked against the current LUN record, which includes the unit's reservations.
+ * The command therefore ends if another initiator makes a conflicting reservation between two
+ * pieces. Only the first piece reports pending unit attentions.
  */
 final class OversizedCommandSplitter implements ScsiCommand {
   /**
-   * The size of a piece. The size bounds both the memory that the command uses and how long a
-   * change of the LUN record has to wait.
+   * The size of each piece of a split command. The size limits the command's memory use. The size
+   * also limits how long the command can delay a change to the LUN record.
    */
   static final int PIECE_BYTES = 4 << 20;
 

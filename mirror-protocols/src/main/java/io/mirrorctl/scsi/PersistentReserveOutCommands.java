@@ -38,7 +38,7 @@ final class PersistentReserveOutCommands {
   private static final int LIST_BYTES = 24;
   private static final int FLAGS_AT = 20;
 
-  /** SPEC_I_PT: the list names other initiators. */
+  /** The SPEC_I_PT flag, which indicates that the parameter list specifies other initiators. */
   private static final int FOR_OTHERS = 0x08;
 
   /** ALL_TG_PT: the initiator registers with all target ports. */
@@ -119,8 +119,8 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. If they do, the
-   * earlier session has ended, even if its end has not been reported yet.
+   * Returns whether two sessions connect the same initiator port and target port. If two sessions
+   * have the same ports, the earlier session has ended, even if its end has not been reported yet.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

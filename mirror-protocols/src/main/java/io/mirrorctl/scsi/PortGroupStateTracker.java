@@ -29,8 +29,9 @@ import java.util.concurrent.TimeUnit;
  */
 final class PortGroupStateTracker {
   /**
-   * How long a transitioning group responds with BUSY instead of reporting its state. The delay is
-   * needed because Linux fails paths that report the transitioning state.
+   * How long a port group in the transitioning state responds with BUSY before reporting that
+   * state. The delay is needed because Linux marks a path as failed if the path reports the
+   * transitioning state.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -44,7 +45,10 @@ final class PortGroupStateTracker {
   private final LogicalUnit unit;
   private final Env env;
 
-  /** The last state of each group other than transitioning. */
+  /**
+   * The most recent stable state of each port group. Every state except transitioning counts as
+   * stable.
+   */
   private final Map<Integer, AccessState> settled = new TreeMap<>();
 
   private volatile Shown shown;
@@ -98,7 +102,10 @@ final class PortGroupStateTracker {
     return groups.stream().collect(toImmutableMap(PortGroup::tag, PortGroup::state));
   }
 
-  /** Returns the group of a port. While the LUN record is lost, every group is unavailable. */
+  /**
+   * Returns the port group that contains a port. If the LUN record has been lost, every group has
+   * the state unavailable.
+   */
   PortGroup of(LunRecord record, TargetPort port) {
     PortGroup group = find(groups.by(record), port);
     return unit.state().isLost()
@@ -116,7 +123,10 @@ final class PortGroupStateTracker {
     return new PortGroup(port.group(), AccessState.UNAVAILABLE, false, List.of(port.group()));
   }
 
-  /** Refuses a command that the group of its target port does not accept in its current state. */
+  /**
+   * Refuses a command if the current state of the port group does not allow the command. The port
+   * group is the group that contains the given target port.
+   */
   void check(LunRecord record, Opcode opcode, TargetPort port, UnitAttentions attentions)
       throws ScsiStatusException {
     AccessState state = of(record, port).state();
@@ -137,8 +147,8 @@ final class PortGroupStateTracker {
   }
 
   /**
-   * Returns the sense that explains why the medium cannot be accessed through this port, or empty
-   * if it can.
+   * Returns the sense code that explains why the given port cannot access the medium. Returns empty
+   * if the port can access the medium.
    */
   Optional<Sense> obstacle(LunRecord record, TargetPort port) {
     return Optional.ofNullable(REASONS.get(of(record, port).state()));

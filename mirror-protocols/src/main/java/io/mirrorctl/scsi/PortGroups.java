@@ -8,14 +8,18 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The heads through which a unit is accessed, represented as target port groups (SCSI: asymmetric
- * logical unit access). A command belongs to the group of the port through which it arrived.
+ * The target port groups of a unit (SCSI: asymmetric logical unit access). Each group represents a
+ * head, which is a node that serves the unit. A command belongs to the group of the port that
+ * received the command.
  *
  * <p>Threading: thread-safe; no method blocks.
  */
 public interface PortGroups {
 
-  /** The implementation for a single head, which does not report port groups to initiators. */
+  /**
+   * The implementation for a unit that only one head serves. This implementation does not report
+   * port groups to initiators.
+   */
   PortGroups ONE_HEAD =
       new PortGroups() {
         private static final List<PortGroup> ONLY =
@@ -38,48 +42,49 @@ public interface PortGroups {
       };
 
   /**
-   * Returns the port groups that a LUN record defines, in ascending tag order. The result is the
-   * same on all heads, except that each head may learn at a different time which heads are
-   * unreachable. This method is called for each command, so it returns the same list as long as
-   * nothing has changed.
+   * Returns the port groups that a LUN record defines, in ascending tag order. All heads (the nodes
+   * that serve the unit) return the same groups, except that the heads may detect an unreachable
+   * head at different times. Because this method is called for each command, the method reuses the
+   * same list until something changes.
    *
    * <p>An unreachable head keeps its group; a new head may add a group.
    */
   List<PortGroup> by(LunRecord record);
 
   /**
-   * Returns whether this head is the master according to a record. The master continues operations
-   * that outlive the command that requested them (SANITIZE).
+   * Returns whether the given LUN record names this head as the master. The master runs background
+   * operations (SANITIZE) that continue after the requesting command has ended.
    */
   boolean isMaster(LunRecord record);
 
   /**
-   * Returns the path over which commands that need the medium are forwarded to the master. Returns
-   * null if each head accesses the medium itself. Always returns the same object.
+   * Returns the forwarder that sends medium access commands to the master head. Returns null if
+   * each head accesses the medium directly. Always returns the same object.
    */
   default @Nullable LunMasterCommandForwarder proxy() {
     return null;
   }
 
   /**
-   * Returns the path to another head that also accesses the medium directly, or null if there is
-   * none. This head can forward a command there instead of waiting for a range that the other head
-   * owns; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the same object.
+   * Returns the forwarder to another head that also accesses the medium directly, or null if there
+   * is no such head. If the other head owns a block range, this head can forward a command instead
+   * of waiting for the range; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the
+   * same object.
    */
   default @Nullable LunMasterCommandForwarder neighbour() {
     return null;
   }
 
   /**
-   * Returns the LUN record in which the head of the given group is the master, as an initiator
-   * requests with SET TARGET PORT GROUPS. {@link #by} must reflect the change afterwards. The
-   * preferred head does not change, because the operator chooses that head, whereas Linux sends the
-   * command at every path switch. This method is called while no command is executing in the unit
-   * on any head, and the new record takes effect on all heads simultaneously.
+   * Returns a LUN record that makes the given group's head (node) the master. An initiator requests
+   * this change with SET TARGET PORT GROUPS. {@link #by} must reflect the change afterwards. The
+   * preferred head does not change, because the operator chooses the preferred head and Linux sends
+   * SET TARGET PORT GROUPS at every path switch. This method is called only when no head is
+   * executing a command on the unit. The new record takes effect on all heads simultaneously.
    *
    * @param group a group returned by {@link #by}
-   * @return the same record if that head is already the master; empty if it cannot become the
-   *     master now
+   * @return the same record if the group's head is already the master, or empty if that head cannot
+   *     become the master now
    */
   Optional<LunRecord> master(LunRecord record, int group);
 }

@@ -18,8 +18,8 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * The thin provisioning commands, which deallocate blocks that initiators no longer need and report
- * which blocks are allocated.
+ * The thin provisioning commands. These commands deallocate unneeded blocks and report which blocks
+ * are allocated.
  */
 final class ProvisioningCommands {
   static final List<Opcode> COMMANDS =
@@ -46,7 +46,8 @@ final class ProvisioningCommands {
   private ProvisioningCommands() {}
 
   /**
-   * Executes UNMAP. The blocks read as zeroes afterwards, whichever commands the device supports.
+   * Executes UNMAP. The unmapped blocks always read as zeroes, regardless of which operations the
+   * underlying device supports.
    */
   private static ScsiResult unmap(ScsiTask task) throws ScsiStatusException, IOException {
     LogicalUnit unit = task.unit();
@@ -126,12 +127,17 @@ final class ProvisioningCommands {
       this.capacity = Math.clamp((allocation - HEADER) / DESCRIPTOR, 1, MAX_DESCRIPTORS);
     }
 
-    /** Returns whether more runs should be added, for a unit with the given number of blocks. */
+    /**
+     * Returns whether the caller should add more block ranges. The argument is the unit's size in
+     * blocks.
+     */
     boolean wantMore(long blocks) {
       return end < blocks && runs.size() <= capacity;
     }
 
-    /** Records all blocks up to this byte offset that have not been added yet as mapped. */
+    /**
+     * Adds a mapped range that extends from the end of the previous range to the given byte offset.
+     */
     void addMapped(long offset) {
       add(offset / blockSize, true);
     }

@@ -7,19 +7,19 @@ import io.mirrorctl.scsi.protocol.ScsiResult;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command that is being forwarded to the head that holds its block ranges, which is called a
- * visit. If the other head does not complete the command, this head executes the command itself. By
- * that time, any work that the other head had started has either ended or is ordered before the
- * command by the range locks.
+ * A command that this head forwards to another head, because the other head holds the locks on the
+ * command's block ranges. A command that is forwarded for this reason is called a visit. If the
+ * other head does not complete the command, this head executes the command itself. The range locks
+ * ensure that any unfinished work on the other head is ordered before the local execution.
  */
 final class RangeOwnerForwardedTask extends ForwardedScsiCommand {
   private final ScsiTask task;
   private final SharedRanges ranges;
 
   /**
-   * Creates a visit.
+   * Creates a task that forwards a command to the head that holds the range locks.
    *
-   * @param ranges the ranges of the command's device at the time when it is sent
+   * @param ranges the device's shared block ranges at the time when the command is forwarded
    */
   RangeOwnerForwardedTask(ScsiTask task, SharedRanges ranges) {
     super(task);
@@ -37,13 +37,16 @@ final class RangeOwnerForwardedTask extends ForwardedScsiCommand {
     ranges.takeNext(task.offset(), task.bytes());
   }
 
-  /** Ignores the reported size, because this head knows the size itself. */
+  /**
+   * Ignores the capacity that the other head reports, because this head already knows the unit's
+   * capacity.
+   */
   @Override
   public void onCapacityReported(long blocks) {}
 
   /**
-   * Ends the command. This head has to record a completed write as unflushed, because the initiator
-   * sends its flushes through this head.
+   * Ends the command. This head must record a completed write as unflushed, because the initiator
+   * sends its flushes to this head.
    */
   @Override
   public void ended(@Nullable ScsiResult result) {

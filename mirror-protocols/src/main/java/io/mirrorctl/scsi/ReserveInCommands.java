@@ -10,8 +10,8 @@ import java.util.List;
 import java.util.function.Function;
 
 /**
- * The PERSISTENT RESERVE IN command, which reports the unit's registrants and the holder of its
- * reservation.
+ * The PERSISTENT RESERVE IN command, which reports the unit's registered initiators and the
+ * reservation holder.
  */
 final class ReserveInCommands {
   static final List<Opcode> COMMANDS =

@@ -18,36 +18,38 @@ public interface ScsiCommand {
   /** The callbacks of the component that started a command. */
   interface Caller {
     /**
-     * Returns whether the initiator still expects the command to execute. Called immediately before
-     * the command modifies anything, like {@link io.mirrorctl.core.block.Transfer#mayBegin}.
+     * Returns whether the initiator still expects the command to execute. The command calls this
+     * method immediately before modifying anything; compare {@link
+     * io.mirrorctl.core.block.Transfer#mayBegin}.
      */
     boolean mayBegin();
 
     /**
-     * Returns how many more nanoseconds the initiator can be assumed to be waiting for the command,
-     * if the initiator sends nothing further. The result is zero or negative if the initiator may
-     * already have given up.
+     * Returns the time in nanoseconds until the initiator may stop waiting for the command. The
+     * result assumes that the initiator sends nothing further. The result is zero or negative if
+     * the initiator may already have stopped waiting.
      */
     long countsFor();
 
     /**
-     * Returns the number of nanoseconds that the command may still wait before its first
-     * modification. The result is zero or negative if the command has waited too long.
+     * Returns how many more nanoseconds the command may wait before it starts to modify the unit.
+     * The result is zero or negative if the command has waited too long.
      */
     long mayWaitFor();
 
     /**
-     * Called once when the command has ended, on a thread that must not be blocked.
+     * Reports that the command has ended. This method is called once, and must not block the
+     * calling thread.
      *
-     * @param result the result, or null if the command must be run with {@link #execute} after all,
-     *     using the same data
+     * @param result the result, or null if the caller must run the command again with {@link
+     *     #execute} and the same data
      */
     void ended(@Nullable ScsiResult result);
   }
 
   /**
-   * Returns the number of bytes that the command needs from the initiator according to its CDB, or
-   * 0 if it ends without data.
+   * Returns the number of bytes that the initiator must send, as specified by the CDB. Returns 0 if
+   * the command ends without receiving data.
    */
   long takes();
 
@@ -61,19 +63,19 @@ public interface ScsiCommand {
   long gives();
 
   /**
-   * Returns the number of bytes that this piece of the command transfers, which is all the memory
-   * that the transport needs. A long command is split into pieces, and {@link #rest} transfers the
-   * remainder.
+   * Returns the number of bytes that this piece of the command transfers. The transport needs
+   * memory only for this many bytes. A long command is split into pieces, and {@link #rest}
+   * transfers the remainder.
    */
   long piece();
 
   /**
-   * Returns the continuation of this command, which transfers more data, if this piece has ended
-   * with GOOD. The initiator sees all pieces as one command. The caller must either execute the
-   * continuation next or {@linkplain #abort abort} the previous piece, because newer overlapping
-   * writes are blocked until the caller does one of the two.
+   * Returns a command that transfers the remaining data, if this piece has ended with GOOD status.
+   * The initiator sees all pieces as one command. The caller must either execute the returned
+   * command or {@linkplain #abort abort} this piece. Newer overlapping writes are blocked until the
+   * caller executes the returned command or aborts this piece.
    *
-   * @return null if nothing remains, as for nearly every command
+   * @return null if no data remains, which is the case for nearly every command
    */
   @Nullable ScsiCommand rest();
 
@@ -81,23 +83,25 @@ public interface ScsiCommand {
   boolean modifies();
 
   /**
-   * Attempts to execute the command on this head on behalf of another head, which is possible if
-   * this head holds the block ranges that the command addresses. After this call, the command never
-   * waits for a long write; {@link #execute} returns null instead.
+   * Attempts to execute the command on this head on behalf of another head. The attempt can succeed
+   * if this head holds the locks on the command's block ranges. After this call, the command never
+   * waits for an overlapping write that was split into pieces; {@link #execute} returns null
+   * instead.
    */
   default SharedRanges.Visit visit() {
     return SharedRanges.Visit.REFUSED;
   }
 
   /**
-   * Starts the command with the next submit of the batch, without blocking.
+   * Adds the command to a batch without blocking. The command starts when the batch is submitted.
    *
-   * @param data the data that {@link #takes} asked for, from position 0 to the limit of an aligned
-   *     buffer, or null if there is none; the command owns the buffer until its end is reported
-   * @param caller is asked whether the command may begin and is notified when it ends, unless this
-   *     method returns false
-   * @return false, without any effect, if the command would have to wait or cannot be batched; the
-   *     command must then be run with {@link #execute}
+   * @param data the data from the initiator, as requested by {@link #takes}, or null if there is
+   *     none. The buffer must be aligned, and the data extends from position 0 to the limit. The
+   *     command owns the buffer until the end of the command is reported
+   * @param caller the callbacks that decide whether the command may begin and that receive the
+   *     result. The callbacks are not used if this method returns false
+   * @return false if the command would have to wait or cannot be batched. A call that returns false
+   *     has no effect, and the caller must run the command with {@link #execute}
    */
   boolean start(Batch batch, @Nullable ByteBuffer data, Caller caller);
 
@@ -105,11 +109,12 @@ public interface ScsiCommand {
    * Executes the command and blocks until it is done. Errors caused by an initiator or a disk never
    * result in an exception.
    *
-   * @param data as for {@link #start}; may be shorter if the initiator sends less than the CDB
-   *     specifies
-   * @param caller is asked whether the command may begin, but is not notified when it ends
-   * @return the result, or null if the caller did not allow the command to begin; in that case
-   *     nothing is in flight and the command can be executed again
+   * @param data the data from the initiator, as for {@link #start}. The initiator may send less
+   *     data than the CDB specifies
+   * @param caller the callbacks that decide whether the command may begin. The callbacks are not
+   *     notified when the command ends
+   * @return the result, or null if the caller did not allow the command to begin. After a null
+   *     result, nothing is in flight and the command can be executed again
    */
   @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller);
 

@@ -12,8 +12,8 @@ import io.mirrorctl.scsi.state.SanitizeState;
 import java.util.Optional;
 
 /**
- * The checks that decide whether a SCSI command may run, based on the LUN record and the unit
- * attentions pending for the initiator.
+ * The checks that decide whether a SCSI command may run. The checks use the LUN record and the
+ * initiator's pending unit attentions.
  */
 final class ScsiCommandAdmissionChecks {
   private static final Sense NO_MEDIUM = new Sense(0x2, 0x3a00);
@@ -22,11 +22,11 @@ final class ScsiCommandAdmissionChecks {
   private ScsiCommandAdmissionChecks() {}
 
   /**
-   * Throws a refusal unless the command may run. If there are several reasons to refuse the
-   * command, the first in this order is reported: a reset, a reservation conflict, another unit
-   * attention, the state of the unit.
+   * Throws an exception if the command must be refused. If several reasons apply, only the reason
+   * with the highest priority is reported. The reasons in descending priority are a reset, a
+   * reservation conflict, any other unit attention, and the state of the unit.
    *
-   * @param readOnly whether the unit is write-protected regardless of its record
+   * @param readOnly whether the unit is write-protected regardless of its LUN record
    */
   static void check(
       LunRecord record,
@@ -68,8 +68,8 @@ final class ScsiCommandAdmissionChecks {
   }
 
   /**
-   * Returns the sense for a condition that makes the medium inaccessible to all initiators, or NO
-   * SENSE if there is none.
+   * Returns the sense code that explains why no initiator can access the medium. Returns NO SENSE
+   * if the unit's state allows access.
    */
   static Sense state(LunRecord record) {
     try {

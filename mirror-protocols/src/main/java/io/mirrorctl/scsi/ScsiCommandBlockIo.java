@@ -20,7 +20,7 @@ final class ScsiCommandBlockIo {
   /** The size of each read for callers that do not keep the data. */
   private static final int SCRATCH = 1 << 20;
 
-  /** Invalid field in command information unit. */
+  /** The sense code INVALID FIELD IN COMMAND INFORMATION UNIT. */
   private static final Sense INVALID_LENGTH = new Sense(0x5, 0x0e03);
 
   private final ScsiTask task;
@@ -54,8 +54,9 @@ final class ScsiCommandBlockIo {
   }
 
   /**
-   * Executes a long command piece by piece. An abort or a change of the LUN record can take effect
-   * between two pieces, and the remaining pieces may then be refused.
+   * Executes a long command piece by piece. Between two pieces, the command can be aborted or the
+   * LUN record can change. An abort or a record change may cause the remaining pieces to be
+   * refused.
    *
    * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */
@@ -103,8 +104,8 @@ final class ScsiCommandBlockIo {
   }
 
   /**
-   * Reads the given number of bytes, however large, from the start of the command's range, and
-   * passes them to the callback in parts.
+   * Reads the given number of bytes from the start of the command's range, and passes the data to
+   * the callback in parts. The number of bytes is not limited.
    */
   void scan(long bytes, Inspector look) throws ScsiStatusException, IOException {
     if (bytes == 0) {

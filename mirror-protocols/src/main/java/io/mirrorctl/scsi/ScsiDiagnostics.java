@@ -12,8 +12,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The commands with which disks report their health. The health of a mirror is monitored by its
- * node, so the unit reports no defects, no logs and a successful self-test.
+ * The SCSI commands that report a disk's health. The node monitors the health of a mirror, so the
+ * unit always reports no defects, no logs and a successful self-test.
  */
 final class ScsiDiagnostics {
   static final List<Opcode> COMMANDS =

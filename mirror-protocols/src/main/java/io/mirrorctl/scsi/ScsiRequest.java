@@ -13,7 +13,10 @@ import io.mirrorctl.scsi.protocol.UnmapList;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
-/** A decoded SCSI request: the command, the unit and the blocks that its CDB specifies. */
+/**
+ * A decoded SCSI request. The request consists of the command, the addressed unit, and the blocks
+ * that the CDB specifies.
+ */
 sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
@@ -27,8 +30,8 @@ sealed class ScsiRequest permits ScsiTask {
   private long unitBlocks;
 
   /**
-   * The blocks that the command's data specifies, once the data has arrived; null if the CDB
-   * specifies them.
+   * The list of blocks from the command's data. The list is null until the data has arrived, and
+   * stays null if the CDB specifies the blocks.
    */
   private volatile @Nullable UnmapList listed;
 
@@ -104,7 +107,10 @@ sealed class ScsiRequest permits ScsiTask {
     return blocks;
   }
 
-  /** Records the blocks that the command's data specifies, if the CDB does not specify them. */
+  /**
+   * Reads the list of blocks from the command's data. Applies only to commands whose CDB does not
+   * specify the blocks.
+   */
   void readList(@Nullable ByteBuffer given) {
     if (opcode.lists()) {
       listed = UnmapList.readUnchecked(given == null ? NO_DATA : given);
@@ -149,12 +155,15 @@ sealed class ScsiRequest permits ScsiTask {
     }
   }
 
-  /** Returns the size of the unit at the last {@link #checkRange}, or 0 if it was unknown. */
+  /**
+   * Returns the unit's size in blocks, as read by the last call to {@link #checkRange}. Returns 0
+   * if that call could not determine the size.
+   */
   long unitBlocks() {
     return unitBlocks;
   }
 
-  /** Returns the error that rejects the number of blocks in the CDB. */
+  /** Returns the error for a CDB that specifies an invalid number of blocks. */
   CheckCondition wrongLength() {
     return new CheckCondition(Sense.inCdb(opcode.span().blocksAt()));
   }

@@ -26,11 +26,12 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The background worker that wipes a unit as the LUN record specifies. The worker has its own
- * thread, because the initiator that requested the wipe may have disconnected. The worker is the
- * only user of the device during the wipe, because the LUN record excludes all other access and
- * only the master head performs the wipe. Wiped blocks are flushed before the progress is stored in
- * the LUN record, so another head, or a later incarnation of this head, can resume the wipe.
+ * The background worker that wipes a unit for the SANITIZE command, as the LUN record specifies.
+ * The worker has its own thread, because the initiator that requested the wipe may have
+ * disconnected. The worker is the only user of the device during the wipe: the LUN record blocks
+ * all other access, and only the master head performs the wipe. The worker flushes the wiped blocks
+ * before storing the progress in the LUN record. Another head can therefore resume the wipe, and so
+ * can a later incarnation of this head.
  *
  * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
  * data. Only an overwrite destroys the old data, and only on disks that write in place.
@@ -40,10 +41,7 @@ import java.util.concurrent.locks.ReentrantLock;
 final class ScsiSanitizeWorker {
   private static final System.Logger LOG = System.getLogger(ScsiSanitizeWorker.class.getName());
 
-  /**
-   * The I/O failures that mean that the device is unavailable on this node, or was unavailable for
-   * some time.
-   */
+  /** The I/O failures that indicate a current or past outage of the device on this node. */
   private static final Set<IoFailure> UNAVAILABLE_FAILURES =
       Sets.immutableEnumSet(
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
@@ -57,7 +55,10 @@ final class ScsiSanitizeWorker {
   private static final int WRITTEN_BYTES = 1 << 20;
   private static final int ERASED_BYTES = 32 << 20;
 
-  /** The interval at which a command that waits for the wipe checks whether it has been aborted. */
+  /**
+   * The polling interval of a command that is waiting for the wipe. At each poll, the command
+   * checks for an abort.
+   */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   private final LogicalUnit unit;
@@ -72,8 +73,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Starts or resumes the wipe that the record specifies, if this head is the master and the wipe
-   * is not already running.
+   * Starts or resumes the wipe that the LUN record specifies. Does nothing if this head is not the
+   * master or the wipe is already running.
    */
   void resume() {
     lock.lock();
@@ -95,18 +96,16 @@ final class ScsiSanitizeWorker {
     return inProgress().isPresent() && unit.groups().isMaster(unit.state().record());
   }
 
-  /**
-   * An operation that wipes one range of blocks and returns the number of blocks that it has
-   * processed.
-   */
+  /** An operation that wipes one range of blocks and returns the number of processed blocks. */
   @FunctionalInterface
   private interface Piece {
     long run() throws IOException;
   }
 
   /**
-   * Wipes one range inside the unit's gate, so that no other head can become the master in the
-   * meantime. Does nothing and returns 0 if another head has taken over the wipe.
+   * Wipes one range of blocks. The method locks the LUN record against changes, so that no other
+   * head can become the master in the meantime. Does nothing and returns 0 if another head has
+   * taken over the wipe.
    */
   private long runInsideGate(SanitizeState now, Piece piece)
       throws IOException, InterruptedException, ScsiStatusException {
@@ -189,8 +188,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Wipes the blocks of one step, all within one pass. Returns the total number of blocks processed
-   * so far.
+   * Wipes the next group of blocks, and stops no later than the end of the current pass over the
+   * unit. Returns the total number of blocks processed so far.
    */
   private long wipe(SanitizeState now)
       throws IOException, InterruptedException, ScsiStatusException {
@@ -225,8 +224,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Overwrites the device's copy of the last atomic write. The device keeps that copy beyond its
-   * last block until the next atomic write.
+   * Overwrites the copy that the device keeps of the last atomic write. The copy is stored after
+   * the device's last block, and remains there until the next atomic write.
    */
   private void wipeLastAtomicWrite() throws IOException {
     int most = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.LARGEST_BLOCK;

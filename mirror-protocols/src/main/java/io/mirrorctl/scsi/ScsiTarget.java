@@ -19,8 +19,9 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class ScsiTarget {
   /**
-   * The incarnation that is used when a target has only one head. A constant suffices, because
-   * whatever a session holds, such as a RESERVE(6) reservation, ends when that head stops.
+   * The incarnation ID of the serving node (head) when only one node serves the target. A constant
+   * ID is sufficient, because session state such as a RESERVE(6) reservation ends when the node
+   * stops.
    */
   private static final long ONLY_HEAD = 0;
 
@@ -39,9 +40,9 @@ public final class ScsiTarget {
   }
 
   /**
-   * Creates a target on one of several heads.
+   * Creates a target that several heads serve.
    *
-   * @param head the head's incarnation, as in {@link NexusSession}
+   * @param head the incarnation ID of this head, as in {@link NexusSession}
    */
   public ScsiTarget(String name, long head) {
     this.name = name;
@@ -80,8 +81,8 @@ public final class ScsiTarget {
   /**
    * Connects an initiator port.
    *
-   * @param group the portal group tag through which it connects, which is the relative identifier
-   *     of the target port
+   * @param group the tag of the portal group that the initiator connects to. The tag is also the
+   *     relative target port identifier
    */
   public Nexus connect(InitiatorPort initiator, int group) {
     var registrant = new Registrant(initiator, new TargetPort(name, group));
@@ -90,11 +91,11 @@ public final class ScsiTarget {
   }
 
   /**
-   * Starts executing commands on behalf of another head.
+   * Starts executing commands that another head forwards to this head.
    *
    * @param session the session of an initiator on the other head
-   * @param isKnown whether the session has sent commands to this head before, through a {@link
-   *     ForwardedInitiatorSession} that no longer exists
+   * @param isKnown whether the session has sent commands to this head before. The earlier commands
+   *     used a {@link ForwardedInitiatorSession} that no longer exists
    */
   public ForwardedInitiatorSession acceptGuest(NexusSession session, boolean isKnown) {
     return new ForwardedInitiatorSession(

@@ -22,12 +22,13 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command of one nexus, as seen by its handler: the request, its data, and the check whether the
- * LUN record allows the command. {@link ScsiTaskDispatcher} executes the task.
+ * A SCSI command from one nexus, in the form that the command's handler receives. The task contains
+ * the request and its data, and checks whether the LUN record allows the command. {@link
+ * ScsiTaskDispatcher} executes the task.
  *
- * <p>A running task is counted first in its {@link TaskSet}, so that aborts can wait for it, and
- * then in the {@link LunRecordAccessor}, so that changes of the LUN record can wait for it. The
- * task is removed from both counts before its result is reported.
+ * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for the
+ * task. The task then registers with the {@link LunRecordAccessor}, so that a change to the LUN
+ * record can wait for the task. The task removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -47,8 +48,8 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * The range of the long write that this task belongs to, or null if the task is not part of a
-   * long write.
+   * The locked block range of the split write that contains this task, or null if this task is not
+   * a piece of a split write.
    */
   private final SplitWriteRangeLock.@Nullable Range place;
 
@@ -60,21 +61,21 @@ final class ScsiTask extends ScsiRequest {
   private @Nullable Caller caller;
   private ByteBuffer data = NO_DATA;
 
-  /** Whether this task is inside the unit's gate, which keeps the LUN record from changing. */
+  /** Whether this task has locked the unit's LUN record against changes. */
   private boolean inside;
 
   /**
-   * Whether {@link SplitWriteRangeLock} has recorded that this task may have been forwarded to the
-   * master.
+   * Whether {@link SplitWriteRangeLock} tracks this task as a write that may have been forwarded to
+   * the master head.
    */
   private boolean forwarded;
 
-  /** The version of the record under which this head last admitted the task. */
+  /** The version of the LUN record under which this head last admitted the task. */
   private long version;
 
   /**
-   * The version of the record under which the forwarding head admitted the task; 0 if the task was
-   * not forwarded or the version is unknown.
+   * The version of the LUN record under which the forwarding head admitted the task. The value is 0
+   * if the task was not forwarded or the version is not known.
    */
   private long sentAt;
 
@@ -140,8 +141,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns a separate command for a subset of this command's blocks. The same aborts apply to all
-   * pieces, and only the first piece reports pending unit attentions.
+   * Returns a separate command for a subset of this command's blocks. An abort of this command also
+   * applies to every piece. Only the first piece reports pending unit attentions.
    */
   ScsiTask piece(long from, long count, SplitWriteRangeLock.Range at) {
     UnitAttentions toTell = from == first() ? attentions : NO_ATTENTIONS;
@@ -149,9 +150,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns a zero-length READ at the end of this command's range, which fails if the range extends
-   * beyond the unit. Returns null if this head knew the unit's size and has already checked the
-   * range.
+   * Returns a zero-length READ that tests whether this command's range fits within the unit. The
+   * READ addresses the end of the range, and fails if the range extends beyond the unit. Returns
+   * null if this head knew the unit's size and has already checked the range.
    */
   @Nullable ScsiTask rangeProbe() {
     if (unitBlocks() > 0) {
@@ -162,7 +163,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Sets the version of the LUN record that the forwarding head had; see {@link
+   * Records which version of the LUN record the forwarding head used; see {@link
    * ForwardedInitiatorSession#take}. Must be called before the task starts.
    */
   void sentAt(long versionThere) {
@@ -205,8 +206,8 @@ final class ScsiTask extends ScsiRequest {
   // ---- the unit's gate
 
   /**
-   * Waits to enter the unit's gate, inside which the LUN record cannot change, and checks the
-   * command against the record.
+   * Locks the unit's LUN record against changes, waiting if necessary, and checks the command
+   * against the record.
    */
   void enter() throws ScsiStatusException {
     enter(attentions);
@@ -229,8 +230,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Enters the unit's gate like {@link #enter()}, but does not wait. Returns the LUN record, or
-   * null if the command cannot start now.
+   * Locks the LUN record against changes like {@link #enter()}, but does not wait. Returns the LUN
+   * record, or null if the command cannot start now.
    */
   @Nullable LunRecord tryEnter() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
@@ -243,8 +244,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Leaves and re-enters the gate, so that record changes and aborts can proceed. The command may
-   * be refused as a result.
+   * Unlocks the LUN record and locks it again, so that pending record changes and aborts can
+   * proceed. A record change or an abort may cause the command to be refused.
    */
   void enterAgain() throws ScsiStatusException {
     leave();
@@ -286,8 +287,8 @@ final class ScsiTask extends ScsiRequest {
 
   /**
    * Checks the command against the LUN record early, so that no data is fetched for a refused
-   * command. The early check is skipped while the record is changing, because this head's copy may
-   * be stale. The command is then checked when it starts.
+   * command. The early check is skipped if the record is being changed, because this head's copy
+   * may be stale. A command that skips the early check is still checked when it starts.
    */
   private void checkAdmissionEarly() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
@@ -311,8 +312,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Leaves the gate, which allows the LUN record to change. The command must do nothing further
-   * that depends on the record.
+   * Unlocks the LUN record, so that the record can change. After this call, the command must do
+   * nothing that depends on the record.
    */
   void leave() {
     if (inside) {
@@ -322,8 +323,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Changes the LUN record, provided that the record at that time still allows the command and the
-   * initiator still expects it. This must be the command's last operation on the unit.
+   * Changes the LUN record. The change happens only if the latest record still allows the command
+   * and the initiator still expects the command to execute. The change must be the command's last
+   * operation on the unit.
    */
   LunRecord change(LunRecord.Cause cause, LunRecordAccessor.Transition to)
       throws ScsiStatusException {
@@ -353,8 +355,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Thrown when the caller no longer expects the command to execute, or when it is uncertain
-   * whether the caller still does.
+   * The exception for a command that is too late to execute. It is thrown if the caller has stopped
+   * waiting for the command, or may have stopped waiting.
    */
   static final class TooLate extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
@@ -382,7 +384,9 @@ final class ScsiTask extends ScsiRequest {
     return !forwarded || unit().longWrites().tryBeginForward(this);
   }
 
-  /** Returns the position of the long write that this task belongs to; see {@link #piece}. */
+  /**
+   * Returns the locked block range of the split write that contains this task; see {@link #piece}.
+   */
   SplitWriteRangeLock.@Nullable Range place() {
     return place;
   }
@@ -416,14 +420,14 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the unit. Called when the command has nothing left
-   * to wait for.
+   * Returns whether the command may still modify the unit. The command calls this method after its
+   * last wait.
    */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();
   }
 
-  /** Throws a refusal if the command has been aborted. */
+  /** Throws an exception if the command has been aborted. */
   void checkNotAborted() throws ScsiStatusException {
     if (state.isAborted()) {
       throw new ScsiStatusException(ScsiStatus.UNANSWERED);
@@ -465,12 +469,15 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** Called when a started command has completed, on a thread that must not be blocked. */
+  /**
+   * Reports the result of an asynchronous command to the caller. The calling thread must not be
+   * blocked.
+   */
   void ended(ScsiResult result) {
     caller().ended(end(result));
   }
 
-  /** Called when a started transfer has not succeeded. */
+  /** Handles an asynchronous transfer that did not succeed. */
   void ended(Transfer.Outcome outcome) {
     if (outcome instanceof Transfer.Failed(DeviceException cause)
         && cause.failure() != IoFailure.MEDIUM) {

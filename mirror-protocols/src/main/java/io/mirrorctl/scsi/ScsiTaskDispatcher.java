@@ -19,16 +19,21 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there. A task can
- * run asynchronously in a batch (through its starter), on a thread (through its handler), at the
- * master ({@link ForwardedScsiCommand}), or at the head that holds its block ranges ({@link
- * RangeOwnerForwardedTask}).
+ * run in one of four places:
+ *
+ * <ul>
+ *   <li>asynchronously in a batch, through the task's starter;
+ *   <li>on a thread, through the task's handler;
+ *   <li>on the master head ({@link ForwardedScsiCommand});
+ *   <li>on the head that owns the task's block ranges ({@link RangeOwnerForwardedTask}).
+ * </ul>
  */
 final class ScsiTaskDispatcher implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(ScsiTaskDispatcher.class.getName());
 
   /**
-   * The maximum size of a command that is started without a thread. Larger commands are rare, and
-   * the cost of a thread is small compared with their transfer.
+   * The maximum size of a command that is started without a thread. Larger commands are rare, and a
+   * thread adds little to the cost of transferring their data.
    */
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
@@ -36,9 +41,9 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private final Opcode opcode;
 
   /**
-   * Whether the other head forwarded the command because this head holds its block ranges (a
-   * visit). The other head executes such a command itself unless this head can execute it
-   * immediately.
+   * Whether the other head forwarded the command because this head owns the command's block ranges.
+   * If this head cannot execute the forwarded command immediately, the other head executes the
+   * command itself.
    */
   private boolean isVisit;
 
@@ -141,7 +146,10 @@ final class ScsiTaskDispatcher implements ScsiCommand {
     }
   }
 
-  /** Returns the path to the master, which exists for every task that is forwarded. */
+  /**
+   * Returns the forwarder that sends commands to the master head. Every forwarded task has a
+   * forwarder.
+   */
   private LunMasterCommandForwarder masterPath() {
     return requireNonNull(task.unit().groups().proxy());
   }
@@ -152,8 +160,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Forwards the command to the other head if that head holds the command's block ranges, so that
-   * this head need not wait for them.
+   * Forwards the command to the other head if that head owns the command's block ranges. Forwarding
+   * saves this head from waiting to acquire the ranges.
    */
   private boolean startAtNeighbour(Batch batch) {
     LunMasterCommandForwarder neighbour = task.unit().groups().neighbour();
@@ -188,10 +196,16 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. Such
-   * a command must not wait for a long write, because that could deadlock. The long write may be
-   * waiting for a write that was forwarded to the other head. The forwarded write may be waiting
-   * for a long write on the other head, and that long write may be waiting for this command.
+   * Returns whether the command comes from a head that may be executing writes for this head. A
+   * command from such a head could deadlock if it waited for a long (multi-piece) write. The
+   * deadlock would be the following cycle:
+   *
+   * <ol>
+   *   <li>The command waits for a long write on this head.
+   *   <li>This head's long write waits for a write that was forwarded to the other head.
+   *   <li>The forwarded write waits for a long write on the other head.
+   *   <li>The other head's long write waits for the command.
+   * </ol>
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -220,9 +234,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));
       return task.refused(DeviceErrorToSenseMapper.refusal(e, task));
-    } catch (
-        OutOfMemoryError
-            e) { // The buffers are exhausted, but other commands will release theirs soon.
+    } catch (OutOfMemoryError e) {
+      // The buffers are exhausted, but other commands will release theirs soon.
       LOG.log(Level.WARNING, () -> "%s: %s".formatted(task.describe(), e));
       return ScsiResult.of(ScsiStatus.BUSY);
     } catch (RuntimeException | Error e) {

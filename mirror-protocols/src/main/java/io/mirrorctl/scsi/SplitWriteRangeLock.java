@@ -10,18 +10,17 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The block ranges of a unit's long writes, which are writes that are executed in several pieces.
- * Between the pieces of a long write, this head executes no other write in the same range.
+ * A lock on the block ranges of a unit's long writes. A long write is a write that is executed in
+ * several pieces. Between the pieces of a long write, this head executes no other write in the same
+ * range.
  *
- * <p>The exclusion does not apply to EXTENDED COPY, writes through other heads, or writes by NBD
- * clients.
+ * <p>This lock does not block EXTENDED COPY, writes through other heads, or writes by NBD clients.
  *
  * <p>A long write can take a long time, because the initiator may still have to send the next
- * piece. A command that waits for a long write therefore must not block other commands. While
- * waiting, the command holds neither the {@code LunRecordAccessor} lock nor a range lock of the
- * array.
+ * piece. A command that waits for a long write therefore must not block other commands. A waiting
+ * command holds neither the {@code LunRecordAccessor} lock nor a range lock of the array.
  *
- * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost
+ * <p>Threading: safe to call from any thread. If no long write is in progress, a check costs almost
  * nothing.
  */
 final class SplitWriteRangeLock {
@@ -60,7 +59,7 @@ final class SplitWriteRangeLock {
     /**
      * Creates a range.
      *
-     * @param tasks the task set with which the write is aborted
+     * @param tasks the write's task set; aborting the set aborts the write
      */
     Range(long first, long blocks, TaskSet tasks) {
       this.first = first;
@@ -108,8 +107,9 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Waits until no other write blocks the command, or the command is aborted. No new long write
-   * starts in the command's range until {@link #endTurn}, which the caller must call afterwards.
+   * Waits until no other write blocks the command, or the command is aborted. The caller must call
+   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new long write starts in the
+   * command's range.
    *
    * @return false if the command may not wait any longer
    */

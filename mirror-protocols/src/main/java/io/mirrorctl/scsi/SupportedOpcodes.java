@@ -87,7 +87,8 @@ final class SupportedOpcodes {
   }
 
   /**
-   * Writes a timeouts descriptor of zeroes, if one is requested. No command specifies a timeout.
+   * Writes a command timeouts descriptor if the initiator requested one. The descriptor is all
+   * zeroes, because no command specifies a timeout.
    */
   private static void putTimeouts(ByteBuffer data, boolean wanted) {
     if (wanted) {

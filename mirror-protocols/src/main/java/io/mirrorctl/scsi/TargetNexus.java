@@ -35,8 +35,8 @@ final class TargetNexus implements Nexus {
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session of another head that has written through an earlier {@link
-     * ForwardedInitiatorSession}, which no longer exists.
+     * A session of another head that has already written through this head. The session's writes
+     * used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
      */
     KNOWN_GUEST
   }
@@ -140,8 +140,8 @@ final class TargetNexus implements Nexus {
     Throwable failure = null;
     for (LogicalUnit unit : List.copyOf(used.keySet())) {
       LunNexusState one = used.remove(unit);
-      if (one
-          != null) { // A null value means that another thread is already closing this unit's nexus.
+      // A null value means that another thread is already closing this unit's nexus.
+      if (one != null) {
         try {
           all.add(one.leave());
         } catch (RuntimeException | Error e) {

@@ -60,7 +60,7 @@ final class TargetPortGroupCommands {
   private static final int DESCRIPTOR = 4;
   private static final int MAX_DESCRIPTORS = 256;
 
-  /** Hardware error, SET TARGET PORT GROUPS command failed. */
+  /** The sense data for "hardware error: SET TARGET PORT GROUPS command failed". */
   private static final Sense FAILED = new Sense(0x4, 0x670a);
 
   private TargetPortGroupCommands() {}
@@ -133,7 +133,7 @@ final class TargetPortGroupCommands {
         .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
   }
 
-  /** Returns the record with a master that puts all groups into the requested states. */
+  /** Returns the LUN record with a master that gives every port group its requested state. */
   private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
       throws ScsiStatusException {
     PortGroups groups = task.unit().groups();
@@ -155,9 +155,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether the port groups that the initiator wants to be optimized are already active.
-   * This matters because a host holds back all its requests for the disk until SET TARGET PORT
-   * GROUPS has completed.
+   * Returns whether all port groups for which the initiator requests the optimized state are
+   * already active. The distinction matters because a host suspends all I/O to the disk until SET
+   * TARGET PORT GROUPS has completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()
@@ -166,8 +166,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns the groups in order of preference: first the group that is requested to be optimized,
-   * then the groups that are optimized now.
+   * Returns the port groups that could become master, in order of preference. The group for which
+   * the initiator requests the optimized state comes first. The groups that are currently optimized
+   * follow.
    */
   private static List<PortGroup> candidates(List<PortGroup> groups, List<RequestedState> wanted) {
     return groups.stream()
@@ -182,9 +183,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Records the initiator that last chose the master of a unit. For some time, other initiators
-   * cannot override that choice. Without this delay, two hosts that reach different heads would
-   * move the unit back and forth indefinitely.
+   * A record of which initiator last chose the master of a unit. For some time after a choice,
+   * other initiators cannot choose a different master. Without the delay, two hosts that reach
+   * different heads would move the unit back and forth indefinitely.
    *
    * <p>Threading: thread-safe.
    */

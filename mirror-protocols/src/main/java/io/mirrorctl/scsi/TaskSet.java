@@ -10,15 +10,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The commands that one nexus has sent to one unit since the last abort of all its commands.
+ * The commands that one nexus has sent to one unit. Aborting all of the nexus's commands starts a
+ * new set.
  *
  * <p>Threading: safe to call from any thread. A command costs two counter updates; only an aborting
  * thread waits.
  */
 final class TaskSet {
   /**
-   * How long an abort waits for the device. This timeout is longer than a mirror takes to fail an
-   * unresponsive disk.
+   * How long an abort waits for the device. This timeout is longer than the time that a mirror
+   * needs to mark an unresponsive disk as failed.
    */
   private static final long ABORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
 
@@ -84,7 +85,10 @@ final class TaskSet {
     }
   }
 
-  /** Waits for a condition whose changes are followed by a call to {@link #signal}. */
+  /**
+   * Waits until a condition is true. Code that changes the condition must call {@link #signal}
+   * afterwards.
+   */
   void await(BooleanSupplier condition) throws InterruptedException, TimeoutException {
     lock.lock();
     try {

@@ -44,8 +44,8 @@ final class UnitAttentions {
   private volatile boolean any;
 
   /**
-   * Queues the conditions that a change of the unit's record causes for a session, unless that
-   * session made the change.
+   * Queues the unit attentions that a session must receive after the LUN record has changed.
+   * Nothing is queued if the session made the change itself.
    */
   void add(LunRecord old, LunRecord now, NexusSession session) {
     Change change = now.change();

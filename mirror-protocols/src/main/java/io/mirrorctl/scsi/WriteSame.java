@@ -19,8 +19,8 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The WRITE SAME commands, which write one block repeatedly, or may deallocate the blocks if that
- * block is all zeroes.
+ * The WRITE SAME commands, which write the same data to every block in a range. If the data is all
+ * zeroes, the commands may deallocate the range instead.
  */
 final class WriteSame {
   static final List<Opcode> COMMANDS =

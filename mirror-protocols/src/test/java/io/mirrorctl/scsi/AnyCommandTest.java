@@ -55,10 +55,8 @@ class AnyCommandTest {
     if (row.hasAction()) {
       cdb[1] = (byte) (right ? (cdb[1] & ~0x1f) | row.action() : cdb[1]);
     }
-    if (row.length() > 6
-        && random.nextInt(8)
-            > 0) { // Use small numbers in the fields where most commands have their address and
-      // length.
+    // Use small numbers in the fields where most commands have their address and length.
+    if (row.length() > 6 && random.nextInt(8) > 0) {
       Arrays.fill(cdb, 2, row.length() - 2, (byte) 0);
       cdb[row.length() == 16 ? 9 : 5] = (byte) random.nextInt(BLOCKS);
       cdb[row.length() == 10 ? 8 : row.length() - 3] = (byte) random.nextInt(8);

@@ -7,15 +7,18 @@ import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Checks by UUID that an export is still the attached array, because another array may have taken
- * its name. Nodes of early releases report no UUID and are trusted.
+ * Checks by UUID that an NBD export is still the attached array. The check is needed because
+ * another array may now have the same export name. Nodes that run early releases report no UUID, so
+ * this class trusts those nodes.
  */
 final class ArrayUuidVerifier {
   private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
 
   private @Nullable String known;
 
-  /** Rejects an export description whose UUID differs from the first one that was checked. */
+  /**
+   * Rejects an export description if its UUID differs from the first UUID that this verifier saw.
+   */
   void check(String description) throws DeviceException {
     Matcher found = UUID_TEXT.matcher(description);
     if (!found.find()) {

@@ -4,8 +4,8 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * Waits in a single {@code poll} call for the kernel's descriptor, the node's socket and wakeups
- * from other threads.
+ * Waits for several event sources in a single {@code poll} call. The sources are the kernel's
+ * request descriptor, the socket to the node, and wakeups from other threads.
  */
 final class DescriptorPoller {
   // The offsets of the pollfd structures.

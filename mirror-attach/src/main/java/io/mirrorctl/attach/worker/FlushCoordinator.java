@@ -13,11 +13,12 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Flushes the array on request, and in the background when the request log is half full.
+ * Flushes the array on request, and also in the background when the request log is half full.
  *
- * <p>A node that may have lost writes fails one flush, and its next flush succeeds. Therefore only
- * one flush is in flight at a time, and the unflushed writes are replayed after every failed flush.
- * A flush is reported as failed only after its number of failures exceeds the number of nodes.
+ * <p>If a node may have lost writes, the node fails one flush and lets the next flush succeed.
+ * Because a node reports lost writes only once, this class keeps at most one flush in flight. This
+ * class also replays the unflushed writes after every failed flush. A flush is retried, and is
+ * reported as failed only when the number of failed attempts exceeds the number of nodes.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
@@ -32,8 +33,8 @@ final class FlushCoordinator {
   private final Env env;
 
   /**
-   * The flush requests that arrived after the current flush had started, and that must wait for the
-   * next flush.
+   * The flush requests that must wait for the next flush, because they arrived after the current
+   * flush had started.
    */
   private final List<Waiter> next = new ArrayList<>();
 
@@ -132,7 +133,10 @@ final class FlushCoordinator {
     replayReason = null;
   }
 
-  /** Returns the request timeout, which is extended for as long as the disks flush slowly. */
+  /**
+   * Returns the request timeout. The timeout is extended during periods in which the disks flush
+   * slowly.
+   */
   Duration timeout() {
     return timeout;
   }

@@ -11,9 +11,9 @@ import java.nio.file.Path;
  * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
  * ignores a second reply to a request.
  *
- * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If such a
- * process were killed during that system call, the kernel would keep the descriptor open and wait
- * for a reply.
+ * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's
+ * attributes. If the process were killed in the middle of opening or querying the file, the kernel
+ * would keep the descriptor open and wait for a reply.
  */
 public final class FuseChannel implements KernelBlockRequestChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");
@@ -220,8 +220,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Writes the file's attributes into the reply. The kernel must not cache the attributes, so that
-   * the file can grow. Direct I/O does not query them.
+   * Writes the file's attributes into the reply. The kernel must not cache the attributes, because
+   * the file can grow. Direct I/O does not query the attributes.
    */
   private void putAttributes() {
     padTo(16);

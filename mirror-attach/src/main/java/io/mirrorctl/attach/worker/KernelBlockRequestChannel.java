@@ -2,8 +2,8 @@ package io.mirrorctl.attach.worker;
 
 /**
  * A channel over which the kernel sends a device's requests and receives the replies. No method
- * blocks. All progress is stored in the request's slot in the {@link RequestLog}, so that a new
- * worker can repeat an interrupted call.
+ * blocks. Each call stores its progress in the {@link RequestLog} slot of the request, so that a
+ * new worker can repeat an interrupted call.
  */
 interface KernelBlockRequestChannel {
   /** The result of an attempt to receive a request. */

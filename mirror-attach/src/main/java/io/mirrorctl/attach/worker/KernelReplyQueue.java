@@ -4,9 +4,9 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 
 /**
- * The queue of replies that have not been sent to the kernel yet. A request's result is stored in
- * the request log before the reply is sent, so a new worker never contradicts a reply of its
- * predecessor.
+ * The queue of replies that have not been sent to the kernel yet. A worker stores each result in
+ * the request log before sending the reply. A new worker therefore never contradicts a reply that
+ * the previous worker sent.
  */
 final class KernelReplyQueue {
   private final RequestLog log;
@@ -18,7 +18,10 @@ final class KernelReplyQueue {
     this.kernel = kernel;
   }
 
-  /** Queues a reply whose result an earlier worker has already stored in the request log. */
+  /**
+   * Queues the reply to a request that an earlier worker has executed. The earlier worker has
+   * already stored the result in the request log.
+   */
   void recover(KernelRequest request) {
     if (kernel.isReplyStarted(request)) {
       unsent.addFirst(request);
@@ -35,8 +38,8 @@ final class KernelReplyQueue {
   }
 
   /**
-   * Marks a request as finished, so that it is never executed again, and queues its reply if there
-   * has been none.
+   * Marks a request as finished, so that the request is never executed again. If the request has
+   * not been answered yet, this method also queues the reply.
    */
   void finish(KernelRequest request, boolean success) {
     if (request.state == KernelRequest.State.PENDING) {

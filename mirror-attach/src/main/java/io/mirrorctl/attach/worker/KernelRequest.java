@@ -15,13 +15,16 @@ final class KernelRequest {
   }
 
   /**
-   * The state of a slot, which determines what a new worker must do with it. The ordinal is stored
-   * in the request log.
+   * The state of a slot in the request log. The state determines what a new worker must do with the
+   * slot. The ordinal is stored in the request log.
    */
   enum State {
     /** The slot is unused. */
     FREE,
-    /** The slot holds a message, part of one, or nothing yet. */
+    /**
+     * The slot is receiving a message from the kernel. The message may be complete, partial or not
+     * yet started.
+     */
     RECEIVING,
     /** The request must be executed and answered. */
     PENDING,
@@ -65,16 +68,16 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay, which means that the array may have
-   * been missing it.
+   * Whether this acknowledged write has been queued for replay. If the write was queued for replay,
+   * the array may have been missing the write's data.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of connections that were lost after this request had been in flight for several
-   * seconds.
+   * The number of times that a connection was lost after this request had been in flight for
+   * several seconds.
    */
   int stalls;
 
@@ -83,7 +86,10 @@ final class KernelRequest {
   /** The value of {@link UnflushedWriteQueue#generation} when this read started. */
   long generation;
 
-  /** Whether this read has failed once and now skips all ranges that the log can supply. */
+  /**
+   * Whether this read has already failed once. After a failure, the read requests only the ranges
+   * that the request log cannot supply.
+   */
   boolean gapsOnly;
 
   KernelRequest(int slot) {

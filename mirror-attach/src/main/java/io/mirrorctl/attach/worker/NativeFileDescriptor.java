@@ -107,7 +107,7 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
     }
   }
 
-  /** Makes another descriptor refer to this file, and closes this descriptor. */
+  /** Duplicates this descriptor onto {@code target}, and then closes this descriptor. */
   public void moveTo(NativeFileDescriptor target) throws IOException {
     int result = SystemCall.DUP2.call(descriptor, target.descriptor, 0);
     close();

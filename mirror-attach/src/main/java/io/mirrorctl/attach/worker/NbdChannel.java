@@ -9,11 +9,12 @@ import java.nio.ByteOrder;
 /**
  * Serves the kernel's NBD client over a stream socket that outlives the worker.
  *
- * <p>A new worker must know exactly how many bytes its predecessor transferred, but the return
- * value of a system call is lost with the process. {@code recvmmsg} and {@code sendmmsg} also store
- * the byte count in their {@code mmsghdr} argument, so each slot of the request log contains an
- * {@code mmsghdr}. The structure's padding holds the sum of all earlier byte counts for the slot. A
- * single memory store updates both the count and the sum.
+ * <p>A new worker must know exactly how many bytes the previous worker transferred. However, the
+ * return value of a system call is lost when the calling process dies. {@code recvmmsg} and {@code
+ * sendmmsg} also store the byte count in their {@code mmsghdr} argument, so each slot of the
+ * request log contains an {@code mmsghdr}. The padding in the {@code mmsghdr} holds the total
+ * number of bytes that earlier calls transferred for the slot. A single memory store updates both
+ * the latest byte count and the total.
  */
 final class NbdChannel implements KernelBlockRequestChannel {
   // Offsets in the slot's message area.
@@ -132,7 +133,8 @@ final class NbdChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Transfers what remains of a header and its data, and returns whether both are complete.
+   * Transfers the remaining bytes of a header and its data. Returns whether both the header and the
+   * data have been transferred completely.
    *
    * @param before the number of bytes that this slot transfers before the header
    */

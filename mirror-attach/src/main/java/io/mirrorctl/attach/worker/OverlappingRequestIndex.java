@@ -12,8 +12,8 @@ final class OverlappingRequestIndex {
   private static final int REGION_SHIFT = 16;
 
   /**
-   * The number of buckets. A prime number spreads the regular strides of file system metadata over
-   * all buckets.
+   * The number of hash buckets. The number is prime, so that evenly spaced file system metadata
+   * spreads over all buckets.
    */
   private static final int BUCKETS = 8191;
 

@@ -19,13 +19,14 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The I/O path of an attached device, which forwards the kernel's requests to the current node and
- * handles their failures.
+ * The I/O path of an attached device. This class forwards the kernel's requests to the current node
+ * and handles failed requests.
  *
- * <p>Requests wait while there is no connection. All unflushed writes, discards and zeroing
- * requests are replayed on each new connection. The replay is safe because of two conditions under
- * which a node admits this client: the client's earlier connections have nothing in flight, and no
- * other client has written since ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}).
+ * <p>Requests wait as long as there is no connection. All unflushed writes, discards and zeroing
+ * requests are replayed on each new connection. The replay is safe because a node checks two
+ * conditions before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The
+ * client's earlier connections must have no requests in flight, and no other client may have
+ * written in the meantime.
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -36,21 +37,22 @@ final class RequestForwarder {
   private static final int MAX_BYTES_IN_FLIGHT = 8 << 20;
 
   /**
-   * The size at which a batch of requests is sent, so that the node can start to execute it while
-   * more requests arrive.
+   * The batch size at which requests are sent to the node. The node can start to execute one batch
+   * while more requests are still arriving.
    */
   private static final int BATCH_BYTES = 1 << 20;
 
   private static final long RETRY_MILLIS = 500;
 
   /**
-   * How long to keep retrying a replayed write that the array refuses, or a request that stalls
-   * every connection.
+   * How long to keep retrying a failing request. The limit applies when the array refuses a
+   * replayed write, and when a request stalls every connection.
    */
   private static final long GIVE_UP_MILLIS = 60_000;
 
   /**
-   * How long a request must have been in flight to count as a possible cause of a lost connection.
+   * The minimum time in flight after which a request is suspected of having caused a connection
+   * loss.
    */
   private static final long STALL_MILLIS = 5_000;
 
@@ -174,8 +176,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Requests a flush to free space in the request log. This is needed when the log is less than
-   * half full but too fragmented for the next request.
+   * Requests a flush to free space in the request log. This flush is needed when the log is less
+   * than half full but too fragmented for the next request.
    */
   private void reclaimRoom() {
     boolean idle = inFlight.isEmpty() && queued.isEmpty() && !flushes.isRequested();
@@ -223,8 +225,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Skips the part of a read that logged writes already supply, and returns the end offset of the
-   * next part to read from the node.
+   * Skips the bytes of a read that the request log can supply from earlier writes. Returns the end
+   * offset of the next range that must be read from the node.
    */
   private long skipLoggedData(KernelRequest read) {
     List<KernelRequest> writes = changes.overlay(read);
@@ -343,8 +345,9 @@ final class RequestForwarder {
   }
 
   /**
-   * Records that a connection was lost while the request was in flight. Returns whether the request
-   * itself appears to cause the connection losses, as a request for a bad sector can.
+   * Records that a connection was lost with this request in flight. Returns whether the request
+   * itself appears to cause the connection losses. For example, a request for a bad sector can
+   * cause connection losses.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;

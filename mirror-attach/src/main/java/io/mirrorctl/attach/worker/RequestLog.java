@@ -20,12 +20,12 @@ import org.jspecify.annotations.Nullable;
  * The shared memory that holds every unanswered request and every unflushed write of a device.
  *
  * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
- * request directly into the shared memory, so a request is never lost when the worker dies. A slot
- * changes its state with a single memory store, which is ordered after all the stores that the new
- * state depends on.
+ * request directly into the shared memory, so a request is never lost when the worker dies. A
+ * single memory store changes the state of a slot. The store that changes the state is ordered
+ * after all stores on which the new state depends.
  *
- * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device
- * therefore keeps working even if the rest of the log is full of writes that the array refuses.
+ * <p>The last slots and pages are a reserve that never holds acknowledged writes. The reserve keeps
+ * the device working even if the array refuses writes and those writes fill the rest of the log.
  *
  * <p>Threading: one thread of one process at a time.
  */
@@ -111,8 +111,9 @@ public final class RequestLog {
   }
 
   /**
-   * Locks the log in memory and touches every page, to prevent later page faults. The kernel fails
-   * a request if SIGKILL interrupts a page fault while the kernel is copying that request.
+   * Locks the log in memory and touches every page, to prevent later page faults. A page fault is
+   * risky when the kernel copies a request into the log. If SIGKILL interrupts a page fault during
+   * the copy, the kernel fails the request.
    */
   private void populate() {
     if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
@@ -228,7 +229,8 @@ public final class RequestLog {
   }
 
   /**
-   * Applies a write, discard or zeroing request to the overlapping part of another request's data.
+   * Applies {@code change} to the data of {@code target} where the two requests overlap. The change
+   * is a write, a discard or a zeroing request.
    */
   void copyOverlap(KernelRequest change, KernelRequest target) {
     long from = Math.max(change.offset, target.offset);

@@ -21,7 +21,10 @@ public final class SupervisorWorkerChannel implements Closeable {
   public enum Type {
     /** Configures the worker. The message text is the {@link WorkerConfig}. */
     CONFIGURE,
-    /** The previous worker has exited. The text is the index of the preferred node. */
+    /**
+     * Tells the worker to start serving, because the previous worker has exited. The message text
+     * is the index of the preferred node.
+     */
     SERVE,
     /** The worker must exit and leave its requests to the next worker. */
     STOP,
@@ -31,19 +34,28 @@ public final class SupervisorWorkerChannel implements Closeable {
     READY,
     /** The worker cannot take over. The text is the reason. */
     UNABLE,
-    /** Requests are served. The text is the index of the node. */
+    /**
+     * Reports that the worker is connected to a node and is serving requests. The message text is
+     * the index of the node.
+     */
     CONNECTED,
-    /** Requests wait for a node. The text is the reason. */
+    /**
+     * Reports that requests are waiting because no node is available. The message text is the
+     * reason.
+     */
     NO_NODE,
-    /** Writes wait for free space. */
+    /** Reports that writes are waiting for free space. */
     NO_SPACE,
-    /** Requests fail permanently. The text is the reason. */
+    /** Reports that all requests now fail permanently. The message text is the reason. */
     REVOKED,
     /** Reports the array's size. The message text is the size that the device should have. */
     SIZE,
     /** The kernel has closed the device. */
     CLOSED,
-    /** The array is released. The text states whether the final flush has succeeded. */
+    /**
+     * Reports that the worker has released the array. The message text states whether the final
+     * flush succeeded.
+     */
     DETACHED
   }
 

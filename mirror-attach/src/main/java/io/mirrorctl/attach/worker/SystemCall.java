@@ -12,7 +12,10 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Locale;
 
-/** The C functions that an attachment needs and the JDK does not offer. Requires 64-bit Linux. */
+/**
+ * The C functions that are needed to attach an array but are not available through the JDK. These
+ * calls require 64-bit Linux.
+ */
 @SuppressWarnings({"restricted", "ImmutableEnumChecker"})
 enum SystemCall {
   CLOSE,

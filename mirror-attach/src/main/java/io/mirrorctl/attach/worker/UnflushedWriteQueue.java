@@ -11,15 +11,16 @@ import java.util.function.Consumer;
  * zeroing request.
  *
  * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker
- * is killed. Three rules ensure this:
+ * is killed. Three rules make the replay safe:
  *
  * <ol>
- *   <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change
- *       therefore also covers the older changes that it overlaps.
- *   <li>Changes leave the request log oldest first, unless a newer change in the log overwrites
- *       them completely.
- *   <li>A write that the array refuses is the exception to the first two rules. Every newer change
- *       that overtakes a refused write is copied into that write's data.
+ *   <li>Overlapping changes are applied one at a time, oldest first. If a flush covers a change,
+ *       the flush therefore also covers all older overlapping changes.
+ *   <li>Changes leave the request log oldest first. However, a change may leave early if a newer
+ *       change in the log overwrites it completely.
+ *   <li>If the array refuses a write, the first two rules do not apply to that write. When a newer
+ *       change overtakes a refused write, the newer change is copied into the data of the refused
+ *       write.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -35,8 +36,8 @@ final class UnflushedWriteQueue {
   private final Set<KernelRequest> refused = new LinkedHashSet<>();
 
   /**
-   * Changes that the node has applied, and whose replies are sent only when the changes are
-   * durable.
+   * The write-through changes that the node has applied. The reply to each change is delayed until
+   * the change is durable.
    */
   private final Set<KernelRequest> writeThrough = new LinkedHashSet<>();
 
@@ -66,8 +67,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a change may be sent now. Otherwise the change waits for an overlapping change,
-   * and is queued again when that change has ended.
+   * Returns whether a change may be sent now. If the result is false, the change waits for an
+   * overlapping change to end and is then queued again.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -118,8 +119,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Fails a change. An acknowledged write stays in the request log, because the log may hold the
-   * only copy of its data.
+   * Marks a change as failed. An acknowledged write stays in the request log, because the log may
+   * hold the only copy of the write's data.
    */
   void failed(KernelRequest change) {
     if (change.isAcknowledged()) {
@@ -187,9 +188,9 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Copies the overlapping acknowledged writes into a read's data, and returns those writes. The
-   * copy is needed because the disks may have lost unflushed writes, which only the next flush
-   * would reveal.
+   * Copies data from overlapping acknowledged writes into a read's buffer, and returns those
+   * writes. The copy is needed because the disks may have lost unflushed writes, and the loss would
+   * stay undetected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -201,9 +202,9 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns a counter that increases whenever a replayed write leaves the request log. A read must
-   * be repeated if the counter changed while it was in flight, because the read may have missed
-   * that write both on the disks and in the log.
+   * Returns a counter that increases whenever a replayed write leaves the request log. If the
+   * counter changes during a read, the read must be repeated. The repeat is needed because the read
+   * may have missed the replayed write both on the disks and in the log.
    */
   long generation() {
     return generation;

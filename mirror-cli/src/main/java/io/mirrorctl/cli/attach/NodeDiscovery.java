@@ -81,7 +81,7 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
 
   /**
    * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
-   * release, or if the node is out of its cluster and the array is not clustered.
+   * release. For a non-clustered array, the result is also empty if the node is out of its cluster.
    */
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

@@ -20,11 +20,12 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * The systemd configuration that attaches and mounts an array at boot. The configuration consists
- * of the options of {@code mirrorctl-attach@NAME}, and a mount unit that starts with that service.
+ * The systemd configuration that attaches and mounts an array at boot. The configuration has two
+ * parts: the options of the service {@code mirrorctl-attach@NAME}, and a mount unit that starts
+ * together with the service.
  *
  * <p>The empty mount point is made immutable, so that programs cannot write to the underlying
- * directory while the array is not mounted. Unlike an automount, an immutable directory needs no
+ * directory when the array is not mounted. Unlike an automount, an immutable directory needs no
  * kernel module.
  */
 record SystemdMountConfig(HostFilesAndPrograms host, String array) {

@@ -69,11 +69,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   /**
-   * Returns a minimal command line that suffices for the given arguments, because loading the
-   * options of all commands takes longer than running most commands. If the arguments begin with a
-   * command, the result contains only that command. Otherwise the result contains the commands that
-   * the arguments name, and only the names of the other commands, which help and error messages
-   * need.
+   * Returns a minimal command line that suffices for the given arguments. Loading the options of
+   * all commands would take longer than running most commands. If the arguments begin with a
+   * command, the result contains only that command. If the arguments do not begin with a command,
+   * the result fully loads only the commands that the arguments name. The remaining commands are
+   * present by name only, for help and error messages.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);

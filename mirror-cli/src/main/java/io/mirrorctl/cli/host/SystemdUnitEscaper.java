@@ -11,19 +11,25 @@ import java.util.List;
 /** An encoder that escapes text for systemd, so that no character has a special meaning. */
 public final class SystemdUnitEscaper {
   /**
-   * The maximum length of a unit name. The limit of 255 characters also applies to the temporary
-   * file, whose name ends in ".new".
+   * The maximum length of a unit name. The general limit is 255 characters, but the name of the
+   * temporary file must also fit and has the suffix ".new".
    */
   private static final int MAX_UNIT_NAME = 251;
 
   private SystemdUnitEscaper() {}
 
-  /** Returns a line of an environment file, for a variable that a unit uses as one argument. */
+  /**
+   * Formats a variable as a line of an environment file. The systemd unit uses the value as a
+   * single argument.
+   */
   public static String variable(String name, String value) {
     return name + "=" + quote(singleLine(value)) + "\n";
   }
 
-  /** Returns a line of an environment file, for a variable that a unit splits into arguments. */
+  /**
+   * Formats a variable as a line of an environment file. The systemd unit splits the value into
+   * arguments.
+   */
   public static String arguments(String name, List<String> arguments) {
     return variable(name, arguments.stream().map(SystemdUnitEscaper::quote).collect(joining(" ")));
   }
@@ -34,7 +40,7 @@ public final class SystemdUnitEscaper {
         : '"' + text.replaceAll("[\\\\\"]", "\\\\$0") + '"';
   }
 
-  /** Returns the value of a setting that systemd does not split into words. */
+  /** Escapes a value for a systemd setting that is not split into words. */
   public static String value(String text) {
     checkArgument(
         text.equals(text.strip()) && !text.endsWith("\\"),

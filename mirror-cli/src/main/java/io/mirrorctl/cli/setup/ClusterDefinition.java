@@ -92,8 +92,9 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns whether this definition may replace another definition of the same cluster, because the
-   * other one is older or has the same settings.
+   * Returns whether this definition may replace another definition of the same cluster. The cluster
+   * name and the TLS and ZooKeeper settings must match. In addition, the other definition must be
+   * older or have the same hosts.
    */
   boolean supersedes(ClusterDefinition other) {
     return name.equals(other.name)

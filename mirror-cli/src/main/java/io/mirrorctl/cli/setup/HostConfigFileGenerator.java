@@ -17,7 +17,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A generator for the configuration files of a host and the list of systemd units that use those
+ * A generator that produces a host's configuration files and lists the systemd units that use the
  * files.
  */
 final class HostConfigFileGenerator {
@@ -63,7 +63,7 @@ final class HostConfigFileGenerator {
     return units;
   }
 
-  /** Returns the shell commands that replace the units on a host without systemd. */
+  /** Returns the shell commands to run instead of the systemd units if the host has no systemd. */
   List<String> commands() {
     return commands;
   }

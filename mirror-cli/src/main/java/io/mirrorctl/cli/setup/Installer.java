@@ -25,9 +25,10 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The installer that brings the files and systemd units of a host to the desired state. All
- * conflicts are detected before the first change. The state is recorded before any service starts,
- * so that repeating the command completes an interrupted run.
+ * The installer that brings the files and systemd units of a host to the desired state. The
+ * installer detects all conflicts before making the first change. The installer records the setup
+ * state before starting any service, so the operator can complete an interrupted run by repeating
+ * the command.
  */
 final class Installer {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
@@ -146,8 +147,9 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file that setup may overwrite. The operator
-   * may have copied the file for {@code --join} directly to its final location.
+   * Returns whether the file is a copy of the cluster file, so that setup may overwrite the file.
+   * The operator may have copied the {@code --join} file directly to the place where setup installs
+   * the cluster file.
    */
   private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -177,8 +179,9 @@ final class Installer {
   }
 
   /**
-   * Accepts an edited file if the operator has already applied the pending change to it. Values are
-   * compared instead of lines, because the operator may have extended a list such as {@code allow}.
+   * Accepts an edited file if the operator's edits already include the pending change. The check
+   * compares values instead of lines, because the operator may have extended a list such as {@code
+   * allow}.
    */
   private static void checkEditsCover(String file, String before, String after, String edited)
       throws CommandException {

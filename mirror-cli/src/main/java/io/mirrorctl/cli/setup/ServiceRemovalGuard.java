@@ -68,8 +68,8 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
   }
 
   /**
-   * Checks that no other node can be using the disks. This check applies when the local node is not
-   * running and so cannot report which disks are in use.
+   * Checks that no other node can be using the disks. This check is used when the local node is not
+   * running, because a stopped node cannot report which disks are in use.
    */
   private void checkUnreachable(HostSetupSettings settings, List<HostSetupSettings.Export> disks)
       throws CommandException {

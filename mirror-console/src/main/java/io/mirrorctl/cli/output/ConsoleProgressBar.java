@@ -13,7 +13,10 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: one thread at a time.
  */
 public final class ConsoleProgressBar implements AutoCloseable {
-  /** The width that fits every terminal. A longer line would wrap and be drawn many times. */
+  /**
+   * The line width that fits every terminal. A longer line would wrap, and each redraw would leave
+   * another copy on the screen.
+   */
   private static final int COLUMNS = 79;
 
   private static final int BAR = 20;

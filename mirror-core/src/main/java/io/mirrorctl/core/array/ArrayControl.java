@@ -17,14 +17,14 @@ import java.util.UUID;
  *
  * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
  * #mayChange} may be called from any thread at any time. The other methods are called one at a
- * time, in the order in which the corresponding messages arrived. All methods may block; except for
- * {@link #adopt}, they block only on this node's own I/O.
+ * time, in the order in which the corresponding messages arrived. All methods may block. Every
+ * method except {@link #adopt} blocks only on this node's own I/O.
  */
 public interface ArrayControl {
 
   /**
-   * Checks whether this node already has the disk that another node is adding or re-adding under
-   * the given member number. A result of true means that this node can reach the disk.
+   * Checks whether this node already has a disk that another node is adding or re-adding. The disk
+   * is to get the given member number. A result of true means that this node can reach the disk.
    *
    * @throws IOException if this node has the disk but cannot apply the change; the message gives
    *     the reason
@@ -77,21 +77,24 @@ public interface ArrayControl {
   void withdraw();
 
   /**
-   * Tests this node's path to a member by reading its superblock and rewriting the first page of
-   * this node's own slot unchanged. This method may be called from any thread, even while I/O is
-   * paused, and returns when its I/O has completed.
+   * Tests this node's path to a member. The test reads the member's superblock, and rewrites the
+   * first page of this node's bitmap slot with the same content. This method may be called from any
+   * thread, even when I/O is paused, and returns when its I/O has completed.
    *
    * @throws IOException if the I/O fails or the member is faulty
    */
   void probe(int number) throws IOException;
 
   /**
-   * Returns whether a member that failed on this node only because it timed out has since completed
+   * Returns whether a member failed on this node only because it timed out, and has since completed
    * all its requests. The call may take several seconds.
    */
   boolean isBack(int number);
 
-  /** Returns the sessions of a member that is on a disk server. May be called from any thread. */
+  /**
+   * Returns the disk server sessions of a member, if a disk server exports that member. May be
+   * called from any thread.
+   */
   Optional<DiskServerSessionRecovery> sessions(int number);
 
   /**
@@ -126,11 +129,11 @@ public interface ArrayControl {
 
   /**
    * Pauses member I/O because another node is about to change the set of members. The pause works
-   * like {@link #quiesce}, but a single call of {@link #resume} ends it, however often this method
-   * was called. The first call does not wait for requests to a member that has failed on this node,
-   * so such requests may still be in flight. The node that makes the change calls again after
-   * deciding whether to keep that member. If the member is kept, the second call waits for its
-   * requests.
+   * like {@link #quiesce}, but one call of {@link #resume} ends the pause even if this method was
+   * called several times. The first call does not wait for requests to a locally failed member, so
+   * those requests may still be in flight. The node that makes the change calls this method again
+   * once it has decided whether to keep the locally failed member. If the member is kept, the
+   * second call waits for the member's requests.
    *
    * @param failing the numbers of the members that are being failed, to which no more requests are
    *     sent
@@ -140,9 +143,9 @@ public interface ArrayControl {
   Held hold(Set<Integer> failing, boolean again);
 
   /**
-   * A node's report about its own I/O while that I/O is paused.
+   * A report that a node sends about its own I/O when it has paused that I/O.
    *
-   * @param failing the numbers of additional members that are failing on that node
+   * @param failing the numbers of additional members that are failing on the reporting node
    * @param missed whether a write has not reached every member, as in {@link
    *     ClusterPort.SetChange#missed}
    */
@@ -164,9 +167,10 @@ public interface ArrayControl {
   void resume();
 
   /**
-   * Recovers from the death of a node in the middle of a membership change. This method reads all
-   * superblocks, and writes the most recent state durably to all members with a higher event count.
-   * It must be called while I/O is paused on all nodes, between {@link #hold} and {@link #resume}.
+   * Recovers after a node has died in the middle of a membership change. This method reads all
+   * superblocks and selects the most recent state. The method increases the event count and writes
+   * the selected state durably to all members. Call this method only when I/O is paused on all
+   * nodes, between {@link #hold} and {@link #resume}.
    *
    * @param failing the numbers of the members that any node has reported as failed locally
    * @return the committed state, or empty if no other member is in sync, in which case nothing was
@@ -181,23 +185,24 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
   /**
-   * Suspends writes to the ranges that the node of the given slot is about to copy. The new ranges
-   * replace that node's previous ranges. This method returns when no write to the new ranges is in
-   * flight.
+   * Suspends writes to the ranges that another node is about to copy. The copying node is
+   * identified by its slot, and the new ranges replace its previous ranges. This method returns
+   * when no write to the new ranges is in flight.
    */
   void suspend(int slot, List<SectorRange> windows);
 
   /**
-   * Takes over the bitmap of a slot whose node can no longer write. The bits are made durable in
-   * this node's own slot before they are cleared in the dead node's slot, and their chunks are
-   * marked as needing a resync. This method may be called concurrently with the other methods, and
-   * waits while a membership change is in progress.
+   * Takes over the bitmap slot of a dead node, which can no longer write. The dead node's bits are
+   * first made durable in this node's own slot, and are then cleared in the dead node's slot. The
+   * chunks that the bits cover are marked as needing a resync. This method may be called
+   * concurrently with the other methods. If a membership change is in progress, this method waits
+   * for it to end.
    */
   void adopt(int slot) throws IOException;
 
   /**
-   * Completes the atomic write that a dead node had started. Must be called after {@link #adopt}
-   * for the dead node's slot, and while no node can start copying.
+   * Completes the atomic write that a dead node had started. The caller must first call {@link
+   * #adopt} for the dead node's slot, and must ensure that no node starts copying during this call.
    *
    * @param gone the slots of all dead nodes, which no longer copy anything
    * @throws IOException if the write cannot be completed now, for example because another node is
@@ -212,8 +217,9 @@ public interface ArrayControl {
   void expect();
 
   /**
-   * Rewrites this node's own bitmap slot durably on all members, because a late write may have
-   * overwritten the members' metadata. No node changes the set of members during the call.
+   * Rewrites this node's bitmap slot durably on all members. The rewrite is needed because a late
+   * write may have overwritten the members' metadata. No node changes the set of members during the
+   * call.
    *
    * @param superblocks the slot of the node that must also rewrite the superblocks, without
    *     changing them

@@ -249,8 +249,8 @@ public final class ArrayCreation {
   }
 
   /**
-   * Returns the size in sectors of an array that leaves room for its checksums on a member with the
-   * given layout.
+   * Returns the array size, in sectors, that leaves room for checksums on a member with the given
+   * layout.
    */
   private static long sizeBesideChecksums(Request request, MemberLayout layout)
       throws ArrayException {
@@ -336,9 +336,9 @@ public final class ArrayCreation {
   }
 
   /**
-   * Writes the bitmaps and then the superblocks, so that a disk that has its superblock also has
-   * all other metadata. If this method fails partway, the disks written so far form an array with
-   * missing members.
+   * Writes the bitmaps and then the superblocks. Because the superblock comes last, a disk with a
+   * superblock also has all other metadata. If this method fails partway, the disks written so far
+   * form an array with missing members.
    */
   public void write() throws IOException {
     for (int number = 0; number < disks.size(); number++) {
@@ -353,8 +353,8 @@ public final class ArrayCreation {
 
   /**
    * Writes the array like {@link #write}, on disks that may already have superblocks. The old
-   * superblocks are erased first, so that an interruption never leaves a member of the old array
-   * with part of the new array's bitmap. If this method fails, no disk is a member of the new
+   * superblocks are erased first. An interruption therefore cannot leave a disk with an old
+   * superblock and part of the new bitmap. If this method fails, no disk is a member of the new
    * array.
    */
   public void overwrite() throws IOException {
@@ -476,8 +476,8 @@ public final class ArrayCreation {
   }
 
   /**
-   * Returns the role table, with the same length as mdadm uses, so that the superblock fills whole
-   * sectors.
+   * Returns the role table. The table has the same length as in mdadm, which makes the superblock
+   * fill whole sectors.
    */
   private ImmutableIntArray roles() {
     int bytes = 256 + 2 * (request.raidDisks() + request.spares().size());

@@ -29,8 +29,8 @@ public sealed interface ArrayEvent {
   record ReadErrorCorrected(String disk, SectorRange range, int count) implements ArrayEvent {}
 
   /**
-   * The bad-block log of a member changed and now lists the given number of sectors, which are read
-   * from and written to other members. The member stays in sync.
+   * The bad-block log of a member has changed and now lists the given number of sectors. Reads and
+   * writes of the listed sectors go to other members. The member stays in sync.
    */
   record BadBlocksLogged(String disk, long sectors) implements ArrayEvent {}
 
@@ -51,7 +51,7 @@ public sealed interface ArrayEvent {
    */
   record OtherDisk(String disk, String found) implements ArrayEvent {}
 
-  /** A disk did not match a checksum and was rewritten from a disk that does. */
+  /** A disk's data did not match its checksum, and was rewritten from a disk whose data matches. */
   record WrongDataCorrected(String disk, SectorRange range) implements ArrayEvent {}
 
   /** The disks differ, and none matches its checksum. Clients receive an error for this range. */

@@ -26,7 +26,7 @@ public final class ArrayException extends IOException {
   public enum Remedy {
     /** Only the message describes what to do. */
     UNSPECIFIED,
-    /** Members are missing, and a degraded start would proceed without them. */
+    /** Members are missing, but the array can be started without them in degraded mode. */
     DEGRADED_START,
     /** An operator has to intervene, usually with force. A degraded start is not enough. */
     OPERATOR
@@ -79,7 +79,10 @@ public final class ArrayException extends IOException {
     return new ArrayException(reason, needed, getMessage(), getCause());
   }
 
-  /** Returns the remedy of a failure, or of the first of its causes that has one. */
+  /**
+   * Returns the remedy that is attached to a failure. If the failure has no remedy, this method
+   * returns the first remedy in the chain of causes.
+   */
   public static Remedy remedyOf(Throwable failure) {
     for (Throwable cause : Throwables.getCausalChain(failure)) {
       if (cause instanceof ArrayException e && e.remedy != Remedy.UNSPECIFIED) {

@@ -29,13 +29,14 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A short text, such as a LUN label, that the array's user stores on the member disks so that it
- * moves with them. The note is also copied to disks that are added later. Linux and earlier
+ * A short text, such as a LUN label, that the array's user stores on the member disks. The note
+ * moves with the disks, and is also copied to disks that are added later. Linux and earlier
  * releases do not modify the note.
  *
- * <p>The note can become obsolete if a program that does not maintain it uses the array. To detect
- * such use, a clean stop seals the note by recording the array's event count in it. A different
- * event count at the next assembly shows that such a program has used the array.
+ * <p>The note can become obsolete if the array is used by a program that does not update notes. To
+ * detect use by other programs, a clean stop records the array's event count in the note; this is
+ * called sealing the note. If the event count differs at the next assembly, another program has
+ * used the array without updating the note.
  *
  * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on
  * which of them writes the note.
@@ -81,17 +82,17 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns whether a program that does not maintain the note has used the array since the note was
-   * sealed.
+   * Returns whether the note may be obsolete. The note is stale if, since a clean stop sealed it,
+   * the array was used by a program that does not update notes.
    */
   public boolean isStale(Note note) {
     return note.seal() != 0 && note.seal() != eventsAtAssembly;
   }
 
   /**
-   * Starts maintaining an existing note after assembly. If the note's seal matches the event count,
-   * the seal is removed, so that the note remains valid if this node crashes. A stale note stays
-   * stale until it is replaced.
+   * Starts maintaining an existing note after assembly. If the event count stored in the note
+   * matches the array's, this method removes the stored count. Removing the count keeps the note
+   * valid if this node crashes. A stale note stays stale until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -111,7 +112,10 @@ public final class ArrayNote {
     }
   }
 
-  /** Seals the note after the last superblock update of a clean stop. */
+  /**
+   * Records the array's event count in the note. This method is called during a clean stop, after
+   * the last superblock update.
+   */
   void seal() {
     if (!used || cluster.isShared()) {
       return;
@@ -256,8 +260,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. A write must call this method inside the I/O
-   * gate, because the area's location depends on the size of the bitmap, which may change.
+   * Returns the member's note area, if it has one. A write must call this method while it is inside
+   * the I/O gate. The reason is that the area's location depends on the size of the bitmap, which
+   * may change.
    */
   private Optional<ArrayNoteArea> area(Member member) {
     Superblock own = member.superblock();

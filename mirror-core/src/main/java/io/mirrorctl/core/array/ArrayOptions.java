@@ -12,14 +12,16 @@ import java.util.Optional;
  * @param run whether to start the array even if some members listed in the most recent superblock
  *     are missing
  * @param force whether to override safety checks. With force, disks are used even if they may hold
- *     content that is newer than their superblocks, and that content is erased. A clustered array
- *     can be used on this node alone, in which case no other node may be using it. A shared array
- *     is used even if its members record another owner, provided that the owner is inactive.
+ *     content that is newer than their superblocks, and that content is erased. With force, this
+ *     node can use a clustered array alone, but no other node may be using the array. With force, a
+ *     shared array is also used if its members record another owner, provided that the owner is
+ *     inactive.
  * @param readPolicy the policy that selects the member for each read
- * @param maxReadErrors the number of read errors since assembly above which a member is failed
- * @param claimedBy the node name to store in the ownership record of a clustered array while this
- *     node uses the array alone. If a name is given, assembly is refused, even with force, while
- *     other nodes claim the array. If empty, no ownership record is written or checked. A shared
+ * @param maxReadErrors the maximum number of read errors since assembly; a member with more errors
+ *     is failed
+ * @param claimedBy the node name to store in a clustered array's ownership record when this node
+ *     uses the array alone. If a name is given and other nodes claim the array, assembly is refused
+ *     even with force. If the name is empty, no ownership record is written or checked. A shared
  *     array gets the name from its {@link ClusterPort}.
  * @param diskTimeout how long a member may be unresponsive before the array continues without it,
  *     as after an error; zero means no timeout. The array always waits for the last in-sync member.

@@ -3,7 +3,10 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import java.io.IOException;
 
-/** Reserves the end of an array for the redo area that atomic writes need, and releases it. */
+/**
+ * The manager of an array's redo area, which atomic writes need. This class reserves and releases
+ * the area at the end of the array.
+ */
 public final class ArrayRedo {
   private final RedoAreaReservation reservation;
 
@@ -30,7 +33,7 @@ public final class ArrayRedo {
   }
 
   /**
-   * Releases the reserved space at the end of the array, which clients then see filled with zeros.
+   * Releases the reserved space at the end of the array. Clients read the released space as zeros.
    *
    * @throws IOException if other nodes are using the array, in which case nothing has changed
    */

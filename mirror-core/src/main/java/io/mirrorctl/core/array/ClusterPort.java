@@ -20,10 +20,10 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The interface through which an array coordinates with its cluster. An array that one node uses
- * exclusively runs the same code, with the port that {@link #singleNode} returns.
+ * The interface through which an array coordinates with its cluster. A single-node array runs the
+ * same code as a shared array, but uses the implementation from {@link #singleNode}.
  *
- * <p>Threading: may be called from any thread except the cluster's own threads. Methods that
+ * <p>Threading: any thread except the cluster's own threads may call these methods. Methods that
  * declare exceptions may block.
  */
 public interface ClusterPort {
@@ -38,38 +38,40 @@ public interface ClusterPort {
   boolean isShared();
 
   /**
-   * Returns the slots of the other nodes that use the array; may be empty. The result remains valid
-   * while the array is being assembled and during {@link SetChange#commit}, because no node can
-   * join then.
+   * Returns the slots of the other nodes that use the array; the set may be empty. The result
+   * remains valid during assembly and during {@link SetChange#commit}, because no node can join
+   * during either operation.
    */
   Set<Integer> otherSlots();
 
   /**
-   * Returns how many times a slot has started waiting for a takeover, or a negative number while a
-   * slot is waiting. If two calls return the same count, no node died between the calls. Callers
-   * use the count to detect a death during a copy.
+   * Returns a count of node deaths, or a negative number if a slot is currently waiting for a
+   * takeover. The count increases each time that a bitmap slot starts to wait for a takeover. If
+   * two calls return the same count, no node died between the calls. Callers use the count to
+   * detect that a node died during a copy.
    */
   long deaths();
 
   /**
-   * Returns whether a member that fails on this node is probed before it is failed on all nodes.
-   * The probe detects the case in which only this node's path to the member is lost. Such a member
-   * is among the {@link SetChange#suspects} until its failure is {@link SetChange#confirm
-   * confirmed}.
+   * Returns whether the cluster probes a locally failed member before failing that member on all
+   * nodes. The probe detects whether only this node has lost its path to the member. The member is
+   * listed in {@link SetChange#suspects} until its failure is {@link SetChange#confirm confirmed}.
    */
   default boolean checksPaths() {
     return false;
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. No member is marked faulty in
-   * that case, but this node may have lost its paths to the disks. This method returns immediately.
+   * Reports that a client request failed on every in-sync member. When all in-sync members fail a
+   * request, the array marks none of them faulty. However, this node may have lost its paths to the
+   * disks. This method returns immediately.
    */
   default void allFailed() {}
 
   /**
-   * Reports that requests are waiting for a disk server to which this node has no connection. This
-   * method is called repeatedly while the requests wait, and returns immediately.
+   * Reports that requests are waiting because this node has no connection to a disk server. The
+   * array calls this method repeatedly for as long as the requests wait. This method returns
+   * immediately.
    */
   default void serverUnreachable() {}
 
@@ -81,48 +83,54 @@ public interface ClusterPort {
   }
 
   /**
-   * Runs an action on an I/O thread if the member should be treated as unreachable for all nodes.
-   * The call does not block, and is repeated for as long as requests wait.
+   * Decides whether all nodes should treat the member as unreachable and, if so, runs {@code
+   * confirmed} on an I/O thread. This method does not block. The array repeats the call for as long
+   * as requests wait.
    */
   default void confirmUnreachable(int number, Runnable confirmed) {}
 
   /**
    * Changes the set of members on every node (docs/protocols/array.md, A change of members). The
-   * method first waits until no other node can make a change, and returns immediately if the change
-   * {@link SetChange#isDone is done} by then. Otherwise all nodes stop starting member I/O and
-   * drain the requests in flight. {@link SetChange#commit} then runs on this node, all nodes read
-   * the new superblocks, and I/O resumes.
+   * method first waits until no other node can make a change. If the change {@link SetChange#isDone
+   * is done} after that wait, the method returns immediately. If the change is still needed, all
+   * nodes pause member I/O and drain the requests in flight. During the pause, {@link
+   * SetChange#commit} runs on this node and all nodes read the new superblocks. Finally, all nodes
+   * resume I/O.
    *
-   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; this node
-   *     can then no longer use the array
+   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; after
+   *     this exception, this node can no longer use the array
    */
   void transact(SetChange change) throws IOException;
 
   /**
-   * Checks the disks from which the first node is about to start the array. Nothing has been
-   * written to the disks yet.
+   * Checks that the available disks are not all stale before the first node starts the array. At
+   * the time of the call, nothing has been written to the disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
   default void refuseStale(AvailableDisks disks) throws IOException {}
 
-  /** Records in the cluster the members with which this node is about to start the array. */
+  /** Records the array's members in the cluster just before this node starts the array. */
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
-   * Ensures that the cluster has recorded a member change that another node has made. Nodes of
-   * earlier releases do not record their own changes. This method is called while I/O is still
-   * paused on all nodes.
+   * Ensures that the cluster has a record of another node's change to the members. Nodes that run
+   * earlier releases do not record their own changes. At the time of the call, I/O is still paused
+   * on all nodes.
    */
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
-  /** Runs an action while no other node changes the set of members, joins or leaves. */
+  /**
+   * Runs an action with exclusive access to the array's membership. During the action, other nodes
+   * cannot join, leave or change the set of members.
+   */
   void exclusively(Work work) throws IOException;
 
   /**
-   * Checks that the nodes can continue to share the array at another size.
+   * Checks that the nodes can still share the array after a resize.
    *
-   * @throws IOException if they cannot; the message says what to do
+   * @throws IOException if the nodes cannot share the array at the new size; the message says what
+   *     to do
    */
   default void checkSize(long sectors) throws IOException {}
 
@@ -142,18 +150,21 @@ public interface ClusterPort {
   }
 
   /**
-   * Declares the state of the redo area. From now on, only nodes that know this state can start the
-   * array. No node can start the array while the state is {@link RedoUse#CHANGING}.
+   * Declares the state of the redo area, which is the journal for atomic writes. After this call, a
+   * node must know the declared state in order to start the array. No node can start the array as
+   * long as the state is {@link RedoUse#CHANGING}.
    *
-   * @throws IOException if another node is using the array, or if the area is to change while a
-   *     takeover is pending; the caller then declares the previous state again
+   * @throws IOException if another node is using the array, or if the caller wants to change the
+   *     area during a pending takeover. After this exception, the caller declares the previous
+   *     state again
    */
   default void redo(RedoUse use) throws IOException {}
 
   /**
-   * Runs a change of the checksums once every node has {@linkplain
-   * PeerChecksumRequestHandler#prepareChange prepared} for it. Meanwhile no other node joins,
-   * leaves or changes the members, but {@code work} itself may change the members.
+   * Changes the checksum settings by running {@code work} after every node has {@linkplain
+   * PeerChecksumRequestHandler#prepareChange prepared} for the change. During the change, other
+   * nodes cannot join, leave or change the members. The {@code work} action itself may change the
+   * members.
    *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
@@ -162,8 +173,8 @@ public interface ClusterPort {
   }
 
   /**
-   * Asks the node of a slot for its {@link PeerChecksumRequestHandler#writtenBlocks}. This method
-   * must be called within {@link #exclusively}.
+   * Requests the {@link PeerChecksumRequestHandler#writtenBlocks} result from the node that holds
+   * the given slot. This method must be called within {@link #exclusively}.
    *
    * @return empty if no node replies for that slot
    */
@@ -172,8 +183,8 @@ public interface ClusterPort {
   }
 
   /**
-   * Declares whether the array has checksums. From now on, only nodes that know this setting can
-   * start the array.
+   * Declares whether the array has checksums. After this call, a node must know the declared
+   * checksum setting in order to start the array.
    *
    * @throws ArrayException if other nodes are using the array with a different setting
    */
@@ -186,21 +197,22 @@ public interface ClusterPort {
   Permit beginResync() throws IOException, InterruptedException;
 
   /**
-   * Works like {@link #beginResync} for a node that only compares members. Other nodes can see that
-   * the permit is held for a check.
+   * Acquires the resync permit like {@link #beginResync}, but only to compare members. Other nodes
+   * can see that the permit is held for a check.
    */
   default Permit beginCheck() throws IOException, InterruptedException {
     return beginResync();
   }
 
-  /** Works like {@link #beginResync} for a node that only computes checksums. */
+  /** Acquires the resync permit like {@link #beginResync}, but only to compute checksums. */
   default Permit beginFill() throws IOException, InterruptedException {
     return beginCheck();
   }
 
   /**
-   * Works like {@link #beginResync} for a short repair that a client is waiting for. While the
-   * repair waits, {@link Permit#isWanted} returns true on the node that holds the resync permit.
+   * Acquires the resync permit like {@link #beginResync}, but for a short repair that blocks a
+   * client request. As long as the repair is waiting for the permit, {@link Permit#isWanted}
+   * returns true on the node that holds the permit.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
@@ -213,33 +225,37 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the incarnation in which the node of a slot uses the array, as stated in that node's
-   * ownership records. Returns empty if the incarnation is unknown.
+   * Returns the incarnation number of the node that holds the given slot. This is the number that
+   * the node writes in its ownership records for the array. Returns empty if the incarnation is
+   * unknown.
    */
   default OptionalLong incarnation(int slot) {
     return OptionalLong.empty();
   }
 
   /**
-   * Returns the possible effects of late writes, which this node's earlier incarnations may have
-   * completed after they were declared dead. This method is called while the array is being
-   * assembled.
+   * Returns the possible effects of this node's late writes. A late write is a write that an
+   * earlier incarnation of this node may have completed after the cluster declared that incarnation
+   * dead. This method is called during assembly.
    */
   default Optional<PostLeaseWriteImpact> late() {
     return Optional.empty();
   }
 
-  /** The owner whose ownership record is maintained on the members while the array is in use. */
+  /**
+   * The owner of an array. As long as the array is in use, an ownership record on the members names
+   * this owner.
+   */
   interface Claimant {
     /** Returns the owner, which does not change while the array is in use. */
     ArrayOwnerIdentity owner();
 
-    /** Returns the current epoch of the owner's view of its cluster. */
+    /** Returns the current epoch of the cluster view, as the owner sees it. */
     long epoch();
 
     /**
-     * Returns when another node of the cluster last renewed its lease, as far as this node knows.
-     * The result is empty if that node is gone or can no longer renew its lease.
+     * Returns the most recent known lease renewal of another cluster node. The result is empty if
+     * the other node is gone or can no longer renew its lease.
      */
     default Optional<Renewal> renewal(long incarnation) throws IOException {
       return Optional.empty();
@@ -273,28 +289,29 @@ public interface ClusterPort {
     Set<Integer> failing();
 
     /**
-     * Returns the numbers of the members that failed on this node but may work on other nodes.
-     * Suspects exist only if the port {@link ClusterPort#checksPaths checks paths}. All suspects
-     * are resolved before the change is made.
+     * Returns the numbers of the suspect members, which failed on this node but may work on other
+     * nodes. A member can be a suspect only if the cluster port {@link ClusterPort#checksPaths
+     * checks paths}. The status of every suspect member is decided before the change is made.
      */
     Set<Integer> suspects();
 
     /**
-     * Confirms that members have failed for all nodes, because no other node has a better path to
-     * them. Members that {@linkplain ArrayControl#isBack have returned} are re-added afterwards.
+     * Confirms that the given members have failed for all nodes, because no other node has a better
+     * path to these members. If one of these members {@linkplain ArrayControl#isBack has returned},
+     * it is re-added after the change.
      */
     void confirm(Set<Integer> numbers);
 
     /**
-     * Returns the incoming disks and the members that start receiving writes with this change.
-     * Before I/O is paused, every node is asked whether it can reach these disks. If the change
-     * turns out to be impossible, the list is empty and {@link #isDone} returns true.
+     * Returns the disks that join the array or start to receive writes with this change. Before I/O
+     * is paused, every node is asked whether it can reach these disks. If the change turns out to
+     * be impossible, the list is empty and {@link #isDone} returns true.
      */
     List<Incoming> incoming();
 
     /**
      * Returns the numbers of the members that leave the array with this change. Any node may refuse
-     * their removal.
+     * the removal of these members.
      */
     Set<Integer> leaving();
 
@@ -305,18 +322,21 @@ public interface ClusterPort {
     Optional<BitmapGeometry> resized();
 
     /**
-     * Called when a node refuses the change. Nothing is changed, and the caller receives the
-     * reason.
+     * Reports that a node has refused the change. The members stay unchanged, and the caller that
+     * requested the change receives the reason.
      */
     void refused(int slot, String reason);
 
     /**
-     * Works like {@link #refused} when, on some node, a member is too small for the array's new
-     * size.
+     * Reports that a node has refused a resize because a member is too small on that node. The
+     * effect is the same as for {@link #refused}.
      */
     void tooSmall(int slot, int number);
 
-    /** Works like {@link #refused} when a node has not found an incoming disk. */
+    /**
+     * Reports that a node has refused the change because that node cannot find an incoming disk.
+     * The effect is the same as for {@link #refused}.
+     */
     void unseen(int slot);
 
     /** Stops this node's member I/O and waits until none is in flight. */
@@ -329,30 +349,31 @@ public interface ClusterPort {
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that, since the previous change, a write on another node has not reached every
-     * member. The other node may be failing a member as a result, or may have returned the error to
-     * its client. No member may then become in sync with this change, because the member could
-     * still have the data from before that write. Called between {@link #hold} and {@link #commit}.
+     * Reports that another node's write did not reach every member at some time since the previous
+     * change. The other node may be failing a member as a result, or may have returned the error to
+     * its client. After this report, the current change must not mark any member as in sync,
+     * because the member could have missed that write. This method is called between {@link #hold}
+     * and {@link #commit}.
      */
     void missed();
 
     /**
-     * Makes the change durable on the members and applies it on this node. If the change is
-     * impossible, the previous set of members is written again with a higher event count, and the
-     * reason is saved for the caller.
+     * Writes the change durably to the members and applies the change on this node. If the change
+     * is impossible, this method rewrites the previous set of members with a higher event count and
+     * saves the reason for the caller.
      *
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Committed commit() throws IOException;
 
     /**
-     * Records in the superblocks which members are excluded. Called after all nodes have adopted
-     * the change, while their I/O is still paused. Until this method has run, the superblocks
-     * indicate that the excluded members may have newer data, which warns a node that starts
-     * without those members.
+     * Records in the superblocks which members are excluded. This method is called after all nodes
+     * have adopted the change and before they resume I/O. Until this method has run, the
+     * superblocks indicate that the excluded members may have newer data. That indication warns any
+     * node that starts the array without the excluded members.
      *
-     * @return empty on success; if a member failed meanwhile, the state that all nodes must adopt
-     *     before this method is called again
+     * @return empty on success. If a member failed in the meantime, the result is a new state. All
+     *     nodes must adopt the new state before this method is called again
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Optional<Committed> conclude() throws IOException;
@@ -362,8 +383,8 @@ public interface ClusterPort {
   }
 
   /**
-   * An incoming disk, or a member that starts receiving writes. Every node must be able to reach
-   * the disk before the change is made.
+   * A disk that joins the array, or a member that starts to receive writes. Every node must be able
+   * to reach the disk before the change is made.
    *
    * @param device the disk's UUID
    * @param disk the disk's name on this node
@@ -394,7 +415,7 @@ public interface ClusterPort {
   }
 
   /**
-   * The state that the superblocks of all active members record.
+   * The committed array state, which is stored in the superblock of every active member.
    *
    * @param source the number of a member that has this state
    */
@@ -440,14 +461,14 @@ public interface ClusterPort {
   /** The right to copy data between members. */
   interface Permit extends AutoCloseable {
     /**
-     * Announces to all nodes the windows that are copied from now on, replacing the previous
-     * announcement. Returns when no other node is writing in the windows' ranges. Must be called by
-     * one thread at a time.
+     * Announces to all nodes which resync windows this node will copy. The announcement replaces
+     * the previous one. This method returns when no other node is writing inside the announced
+     * windows. Only one thread at a time may call this method.
      *
-     * @param windows at most two windows, which do not overlap; if there are two, the first must
-     *     have been announced before
-     * @throws IOException if some nodes may not have received the announcement; only previously
-     *     announced ranges may then be copied
+     * @param windows at most two windows, which must not overlap. If there are two windows, an
+     *     earlier call must have announced the first window
+     * @throws IOException if some nodes may not have received the announcement. After this
+     *     exception, the caller may copy only previously announced ranges
      */
     void announce(List<Window> windows) throws IOException;
 
@@ -455,8 +476,8 @@ public interface ClusterPort {
     long windowSectors();
 
     /**
-     * Returns whether a repair on any node is waiting for the permit. In that case, a running
-     * resync soon releases the permit and requests it again.
+     * Returns whether a repair on any node is waiting for the permit. If a repair is waiting, a
+     * running resync soon releases the permit and requests it again.
      */
     boolean isWanted();
 

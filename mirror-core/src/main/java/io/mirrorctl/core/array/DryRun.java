@@ -15,10 +15,10 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A preview that checks whether a change to an array's members would currently be refused, and why.
- * The preview runs the same checks as the change itself. Nothing is written, and other nodes that
- * use the array are not consulted. Each method throws the exception that the {@link Members} method
- * of the same name would throw.
+ * A dry run of changes to an array's members. A dry run shows whether a change would currently be
+ * refused, and why. The dry run performs the same checks as the real change. The dry run writes
+ * nothing and does not consult the other nodes that use the array. Each method throws the same
+ * exception as the corresponding {@link Members} method.
  *
  * <p>Threading: thread-safe; the methods read from disks.
  */
@@ -46,7 +46,7 @@ public final class DryRun {
   public enum Entry {
     /** The disk joins as a new disk and is overwritten. */
     NEW,
-    /** The disk joins as a former member, and only the changed chunks are copied to it. */
+    /** The disk rejoins as a former member, and receives a copy of only the changed chunks. */
     KNOWN_TO_BITMAP,
     /** The disk joins as a former member that needs a full rebuild. */
     FILLED_ANEW
@@ -65,9 +65,10 @@ public final class DryRun {
   }
 
   /**
-   * Checks a disk that is at the address of a faulty member, as if that member had been removed.
+   * Checks whether adding a disk at the address of a faulty member would be refused. The check
+   * assumes that the faulty member has been removed.
    *
-   * @param device may be open read-only
+   * @param device the disk to add, which may be open read-only
    */
   public Entry addInPlace(BlockDevice device, boolean force) throws IOException {
     access.checkWritable();

@@ -12,10 +12,10 @@ public sealed interface MemberState {
   /**
    * A member that is being rebuilt. The member receives every write but is not read.
    *
-   * @param recoveryOffset the sector below which the member has valid data, as last written to the
-   *     superblock
-   * @param byBitmap true if only chunks with a set bit are copied (a re-add), false if everything
-   *     from the offset is copied
+   * @param recoveryOffset the rebuild position that was last written to the superblock; the member
+   *     has valid data below this sector
+   * @param byBitmap true if the rebuild copies only the chunks that are dirty in the bitmap (a
+   *     re-add); false if the rebuild copies everything from the offset onward
    * @param replacement whether the member will take over the role of another member, which stays in
    *     sync until the rebuild completes
    */
@@ -31,10 +31,13 @@ public sealed interface MemberState {
    * @param cause a human-readable reason
    */
   record Faulty(String cause) implements MemberState {
-    /** The state of a member whose replacement has been rebuilt. */
+    /** The state of an old member after its replacement disk has been rebuilt. */
     public static final Faulty REPLACED = new Faulty("replaced");
 
-    /** The text in the cause of a member whose disk server was stopped cleanly. */
+    /**
+     * The text that appears in a member's failure cause when the member's disk server was stopped
+     * cleanly.
+     */
     static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
 
     /** Returns whether the member left the array because of planned work instead of a fault. */

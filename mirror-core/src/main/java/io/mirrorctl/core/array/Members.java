@@ -115,9 +115,9 @@ public final class Members {
   }
 
   /**
-   * Stops using a member immediately, so that no request waits for its disk any longer. Failing the
-   * last in-sync member is refused. The disk is not re-added automatically afterwards, even if it
-   * was already faulty or missing.
+   * Fails a member immediately, so that requests no longer wait for the member's disk. This method
+   * refuses to fail the last in-sync member. After this call, the disk is not re-added
+   * automatically, even if the disk was already faulty or missing.
    */
   public void fail(String disk) throws IOException {
     access.checkWritable();
@@ -131,7 +131,8 @@ public final class Members {
   }
 
   /**
-   * Finds a member by name. The search includes missing members that only the failure record lists.
+   * Finds a member by name. The search includes missing members that appear only in the array's
+   * history of disk failures.
    */
   DiskId identify(String disk) throws IOException {
     MemberSet set = members.current();
@@ -195,8 +196,8 @@ public final class Members {
   }
 
   /**
-   * Checks that another in-sync member responds. Otherwise the array would wait for an unresponsive
-   * disk after failing the disk that works.
+   * Checks that another in-sync member responds. Without this check, the array could fail its only
+   * working disk and then wait for an unresponsive disk.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
@@ -313,8 +314,9 @@ public final class Members {
   }
 
   /**
-   * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the
-   * array is re-added. On success the array owns the device; on failure the caller still owns it.
+   * Adds a disk as a member if a role is vacant, and as a spare otherwise. If the disk is a former
+   * member of the array, this method re-adds the disk. On success the array owns the device; on
+   * failure the caller still owns the device.
    *
    * @param force whether to overwrite a disk that holds other data
    */
@@ -342,8 +344,8 @@ public final class Members {
   }
 
   /**
-   * Re-adds a faulty member of this array. If a different disk is now at its location, that disk is
-   * refused and nothing is written to it.
+   * Re-adds a faulty member of this array. If a different disk is now at the member's location,
+   * this method refuses that disk and does not write to it.
    */
   public void reAdd(String disk) throws IOException {
     reAdd(disk, ReAddGuard.NONE);
@@ -359,8 +361,9 @@ public final class Members {
   }
 
   /**
-   * Re-adds a former member, whose device the array then owns. Only the changed chunks are copied
-   * if the bitmap still records them; otherwise everything is copied.
+   * Re-adds a former member and passes ownership of the device to the array. If the bitmap still
+   * records which chunks have changed, the array copies only those chunks; otherwise the array
+   * copies everything.
    */
   public void reAdd(BlockDevice device) throws IOException {
     reAdd(device, SearchTime.limited(env));
@@ -387,8 +390,8 @@ public final class Members {
   }
 
   /**
-   * Rebuilds a new disk from the other members while the old member stays in use, and then replaces
-   * the old member with it.
+   * Replaces a member with a new disk. The array first rebuilds the new disk from the other
+   * members. The old member stays in use until the rebuild completes.
    */
   public void replace(String oldDisk, BlockDevice device, boolean force) throws IOException {
     replace(oldDisk, device, force, SearchTime.limited(env));
@@ -454,9 +457,9 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. If the disk's sectors are larger than those of all members,
-   * writes and copies are blocked during the change, because the requests in flight use the smaller
-   * size.
+   * Applies a change that adds a disk. If the new disk has larger sectors than every member, this
+   * method blocks writes and copies during the change. Blocking is necessary because the requests
+   * in flight use the smaller sector size.
    */
   private void change(BlockDevice incoming, MemberSetManager.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
@@ -488,7 +491,7 @@ public final class Members {
     }
   }
 
-  /** Applies a change, and retries while some node cannot find the disk. */
+  /** Applies a change, and retries for as long as any node cannot find the disk. */
   private void retryUntilFound(SearchTime patience, IoTask change) throws IOException {
     boolean made = false;
     while (!made) {

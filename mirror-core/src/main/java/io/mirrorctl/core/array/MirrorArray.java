@@ -87,11 +87,11 @@ import java.util.function.Supplier;
 /**
  * An assembled RAID1 array on this node.
  *
- * <p>This class creates the components of the packages below {@code internal}, connects them, and
- * delegates to them. The description of this package lists the layers.
+ * <p>This class creates and connects the array's components, and delegates all work to them. The
+ * components are in the subpackages of {@code internal}. The package description lists the layers.
  *
  * <p>Threading: thread-safe. Failure: errors of individual members are handled internally. An
- * exception means that the request was not executed or, for writes, that its outcome is unknown.
+ * exception means that the request was not executed or, for a write, that the outcome is unknown.
  */
 public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
@@ -478,7 +478,7 @@ public final class MirrorArray implements Closeable {
     return access.name();
   }
 
-  /** Returns the notices from assembly that still apply, for example which disks are stale. */
+  /** Returns the assembly notices that still apply, such as a notice that a disk is stale. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
     sectorSize.warning(name(), unit.bytes(), cluster.isShared()).ifPresent(notices::add);
@@ -486,9 +486,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the array as its clients see it. The minimum block size is the {@linkplain #sectorBytes
-   * sector size}, or 1 for 512-byte sectors that need no alignment. Closing the device does
-   * nothing.
+   * Returns the block device through which clients access the array. The device's minimum block
+   * size is the {@linkplain #sectorBytes sector size}. However, the minimum block size is 1 if the
+   * array has 512-byte sectors and needs no alignment. Closing the device does nothing.
    */
   public BlockDevice device() {
     return device(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
@@ -509,24 +509,25 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records
-   * md's logical block size. The returned device does not advertise the sector size, so do not
-   * export it to hosts.
+   * Returns a variant of {@link #device()} that accepts unaligned requests. The variant still
+   * requires alignment if the array is shared or if its superblocks record md's logical block size.
+   * The returned device does not advertise the sector size, so do not export the device to hosts.
    */
   public BlockDevice unalignedDevice() {
     return device(1);
   }
 
   /**
-   * Returns the redo area at the end of the array, which is reserved for {@link
-   * BlockDevice#writeAtomically}.
+   * Returns the redo area, which is the journal at the end of the array. The redo area is reserved
+   * for {@link BlockDevice#writeAtomically}.
    */
   public ArrayRedo redo() {
     return new ArrayRedo(redo);
   }
 
   /**
-   * Returns the interface that reports whether the array has checksums and what they have detected.
+   * Returns the interface that reports whether the array has checksums and which errors the
+   * checksums have detected.
    */
   public Checksums checksums() {
     return new Checksums(checksums);
@@ -538,7 +539,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the interface to the note, a small record that the array's user stores on the disks.
+   * Returns the interface for accessing the array's note. The note is a small record that the
+   * array's user stores on the disks.
    */
   public ArrayNote note() {
     return note;
@@ -553,8 +555,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the loop that re-adds returning disks. The node starts the loop. This method is not
-   * part of the API.
+   * Returns the background loop that automatically re-adds failed disks when they return. The node
+   * starts the loop. This method is not part of the API.
    */
   public AutomaticReAdd reAdd() {
     return reAdd;
@@ -673,17 +675,17 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Clears the bits of chunks that are idle and identical on all members, without waiting for the
-   * next sweep.
+   * Clears the bitmap bits of chunks that are idle and identical on all members. This method does
+   * not wait for the next sweep of the bitmap.
    */
   public void clearIdleBits() throws IOException {
     bitmap.flushClean();
   }
 
   /**
-   * Changes the bitmap when the array is stopped, unless other nodes are using the array then. The
-   * change takes effect at the next assembly. An existing bitmap can only be removed; an array
-   * without a bitmap can get any kind.
+   * Schedules a bitmap change for the time when the array stops. The change is skipped if other
+   * nodes are using the array when it stops. The change takes effect at the next assembly. An
+   * existing bitmap can only be removed; an array without a bitmap can get any kind of bitmap.
    *
    * @throws ArrayException if the array cannot have this bitmap, either at all or at the moment
    */
@@ -697,11 +699,12 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Records a logical block size in the superblocks when the array is stopped, unless other nodes
-   * are using it then. The change takes effect at the next assembly.
+   * Schedules a new logical block size, which is written to the superblocks when the array stops.
+   * The change is skipped if other nodes are using the array when it stops. The change takes effect
+   * at the next assembly.
    *
    * @param bytes a power of two from 512 to 4096, or 0 to record no size
-   * @throws ArrayException if a member has larger sectors
+   * @throws ArrayException if a member's sectors are larger than {@code bytes}
    */
   public void changeLogicalBlockSizeAtStop(int bytes) throws IOException {
     stop.changeLogicalBlockSize(bytes);
@@ -721,8 +724,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Records a sector size when the array is stopped, unless other nodes are using it then. The data
-   * is not converted. md's logical block size changes too, but only if the array records one.
+   * Schedules a new sector size, which is recorded when the array stops. The change is skipped if
+   * other nodes are using the array when it stops. The data is not converted. If the array records
+   * md's logical block size, that value changes too.
    *
    * @param bytes 512, 1024, 2048 or 4096
    * @throws ArrayException if {@link #checkSectorSize} rejects the size
@@ -734,17 +738,17 @@ public final class MirrorArray implements Closeable {
   /**
    * Checks whether the array can have this sector size.
    *
-   * @throws ArrayException if the size is invalid, or if it is smaller than a member's and the
-   *     array is clustered or records md's logical block size
+   * @throws ArrayException if the size is invalid. A size below a member's sector size is also
+   *     refused if the array is clustered or records md's logical block size
    */
   public void checkSectorSize(int bytes) throws IOException {
     stop.checkSectorSize(bytes);
   }
 
   /**
-   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the
-   * superblocks are marked clean if all members are identical. Any copying must already have
-   * stopped. The interrupt status is preserved.
+   * Stops the array. This method lets in-flight writes complete and clears the bitmap bits of clean
+   * chunks. If all members are identical, this method also marks the superblocks clean. All copying
+   * between members must have stopped before the call. The thread's interrupt status is preserved.
    *
    * <p>This method waits only a few seconds for an unresponsive disk, even if that disk is the last
    * member.
@@ -757,18 +761,19 @@ public final class MirrorArray implements Closeable {
         finishChecksums();
       }
     } finally {
-      if (!cluster
-          .isShared()) { // A shared array needs no flush here, because it stores the causes of
-        // failures before each member change.
+      // A shared array needs no flush here, because it stores the causes of failures before each
+      // member change.
+      if (!cluster.isShared()) {
         members.failures().flush();
       }
     }
   }
 
   /**
-   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link
-   * #close} calls this method for an array that is not shared. For a shared array, the caller must
-   * call this method before acquiring the cluster token.
+   * Computes the checksums of recently written blocks, for at most a few seconds. {@link #close}
+   * calls this method for an array that is not shared. For a shared array, the caller must call
+   * this method before acquiring the token, which is the cluster lock that serializes changes to
+   * the array.
    */
   public void finishChecksums() {
     new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();
@@ -779,14 +784,14 @@ public final class MirrorArray implements Closeable {
     return use.stoppedDurably();
   }
 
-  /** Returns whether the storage has lost client writes and no flush has succeeded since then. */
+  /** Returns whether the storage has lost client writes since the last successful flush. */
   public boolean hasLost() {
     return writes.hasLost();
   }
 
   /**
-   * Announces that the array is about to be closed. Call this before {@link #close} if you first
-   * stop work that may hang on a disk.
+   * Announces that the array is about to be closed. Some callers stop other work before they call
+   * {@link #close}. If that work may hang on a disk, call this method first.
    */
   public void aboutToClose() {
     watch.closing();

@@ -16,17 +16,17 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 
 /**
- * The specification of an array that a program wants to create, as {@code mirrorctl create} would.
- * Disks that hold data are refused unless {@link #withForce} is set.
+ * The specification of a new array, for programs that create an array the way {@code mirrorctl
+ * create} does. Creation refuses disks that contain data, unless {@link #withForce} is set.
  *
  * @param name at most 31 letters, digits and {@code _ . -}
  * @param disks the members, which are existing files or block devices
- * @param spares the disks that replace members that fail
+ * @param spares the disks that replace failed members
  * @param sizeBytes the size to use on each disk, a multiple of 1024; 0 for all available space
- * @param nodes the number of nodes that can use the array concurrently, 1 to 256; applies if a
- *     cluster node creates the array, which is otherwise for one host
- * @param assumeClean whether the disks are already identical, as new files are, so that no initial
- *     resync is needed
+ * @param nodes the number of nodes that can use the array concurrently, 1 to 256. This value
+ *     applies only if a cluster node creates the array; any other array is for one host
+ * @param assumeClean whether to skip the initial resync because the disks are already identical,
+ *     like newly created files
  * @param force whether to overwrite disks that hold data
  * @param checksums which reads are verified; empty for an array without checksums
  */
@@ -123,11 +123,11 @@ public record NewArray(
   }
 
   /**
-   * Returns a copy with checksums, which occupy a thousandth of each disk. Data that does not match
-   * its checksum is repaired from another disk.
+   * Returns a copy with checksums enabled. The checksums occupy a thousandth of each disk. Data
+   * that does not match its checksum is repaired from another disk.
    *
-   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED},
-   *     and verifies no reads
+   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED}
+   *     and does not verify any reads
    */
   public NewArray withChecksums(Checksums.Verify reads) {
     return new NewArray(

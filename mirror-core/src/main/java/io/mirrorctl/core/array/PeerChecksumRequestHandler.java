@@ -17,10 +17,10 @@ public interface PeerChecksumRequestHandler {
   boolean isEnabled();
 
   /**
-   * Returns the blocks that this node may have written, or is writing, since their checksums were
-   * stored.
+   * Returns the blocks whose stored checksums may be outdated by this node's writes. The result
+   * covers both completed writes and writes in flight.
    *
-   * @param first the number of the 4 KiB block that bit 0 of the result represents
+   * @param first the number of the 4 KiB block that corresponds to bit 0 of the result
    */
   BitSet writtenBlocks(long first, int count);
 

@@ -16,25 +16,26 @@ package io.mirrorctl.core.array;
  */
 public enum ReadPolicy {
   /**
-   * The policy for an array that one node uses exclusively, so that the node knows which blocks are
-   * settled. Settled blocks are read as with {@link #CLUSTERED}. Other blocks are read from the
-   * first in-sync member by role, which is also the source of a resync, as in Linux. A read during
-   * which a write began is repeated.
+   * The policy for an array that only one node uses. The only user of an array knows which blocks
+   * are settled (identical on all in-sync members). Settled blocks are read as with {@link
+   * #CLUSTERED}. Unsettled blocks are read from the in-sync member with the lowest role number.
+   * That member is also the source of a resync, as in Linux. A read is repeated if a write started
+   * during the read.
    */
   LOCAL,
   /**
-   * Like {@link #LOCAL}, but reads of settled blocks rotate among the members, which can be faster
-   * for a single client that reads one region.
+   * A policy like {@link #LOCAL}, except that reads of settled blocks rotate among the members.
+   * Rotation can be faster for a single client that reads one region.
    */
   BALANCED,
   /**
-   * The policy for an array that other nodes also write. Each 1 MiB unit is read from one member,
-   * which is the same on every node and after every restart. Units are distributed over the members
-   * by rendezvous hashing of the unit and the device UUID (decision 5). A resync copies each unit
-   * from the member that serves its reads.
+   * The policy for an array that other nodes also write to. Each 1 MiB unit is always read from the
+   * same member, on every node and after every restart. Units are distributed over the members by
+   * rendezvous hashing of the unit and the device UUID (decision 5). A resync copies each unit from
+   * the member that serves the unit's reads.
    *
-   * <p>Reads wait for the chosen member, however slow it is. A different member might return data
-   * that another node is still writing, and a later read would then return older data.
+   * <p>A read waits for the chosen member even if that member is slow. A different member might
+   * return data that another node is still writing, and a later read would then return older data.
    */
   CLUSTERED
 }

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array;
 import java.io.IOException;
 
 /**
- * Thrown when a change to the members of a clustered array was not made because another node cannot
- * apply the change.
+ * Thrown when another node cannot apply a change to the members of a clustered array. The change
+ * has not been made.
  */
 public final class RefusedByPeerException extends IOException {
   private static final long serialVersionUID = 1L;
@@ -44,7 +44,10 @@ public final class RefusedByPeerException extends IOException {
     return reason;
   }
 
-  /** Returns whether the node has not found the disk, so that a retry may succeed. */
+  /**
+   * Returns whether the other node refused because it has not found the disk. A retry may succeed
+   * after such a refusal.
+   */
   boolean isDiskNotFound() {
     return diskNotFound;
   }

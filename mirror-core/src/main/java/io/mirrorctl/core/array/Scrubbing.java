@@ -34,10 +34,10 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The scrubber of an array. The scrubber compares all in-sync members in a range with each other
- * and with their checksums, and repairs them on request. A block that is identical on all members
- * but has no checksum receives one. The range is locked during the comparison, so the comparison
- * never sees a partial write.
+ * The scrubber of an array. The scrubber compares a range across all in-sync members and verifies
+ * the range's checksums. On request, the scrubber repairs the differences. If a block is identical
+ * on all members but has no checksum, the scrubber computes the checksum. The range is locked
+ * during the comparison, so the comparison never sees a partial write.
  *
  * <p>Threading: thread-safe.
  */
@@ -82,8 +82,8 @@ public final class Scrubbing {
     record Off() implements Correction {}
 
     /**
-     * Repairs each block from a member that matches the block's checksum. A block without such a
-     * member is only compared.
+     * Repairs each block from a member whose data matches the block's checksum. If no member
+     * matches the checksum, the block is compared but not repaired.
      */
     record Mend() implements Correction {}
 
@@ -126,8 +126,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the upcoming range to check: the given number of sectors, extended to the end of a
-   * {@link #next} range.
+   * Returns an upcoming range to check. The range covers the given number of sectors and is
+   * extended to the end of a {@link #next} range.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
@@ -209,8 +209,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns whether, according to the bad-block logs, fewer than two members have valid data for
-   * this range, so that there is nothing to compare.
+   * Returns whether the range has fewer than two valid copies to compare. The bad-block logs
+   * determine which copies are valid.
    */
   private boolean hasSingleCopy(SectorRange part) {
     List<MirrorLeg> all = members.current().inSync();

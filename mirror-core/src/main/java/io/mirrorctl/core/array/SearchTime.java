@@ -6,13 +6,13 @@ import java.io.InterruptedIOException;
 import java.time.Duration;
 
 /**
- * The policy for how long a new disk keeps being announced while some node cannot find the disk.
+ * The policy that limits how long a node keeps announcing a new disk that another node cannot find.
  */
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default timeout, which is long enough for a script that reacts to the announcement or for
-   * an operator who is standing by.
+   * The default timeout. The timeout gives a script or a waiting operator enough time to react to
+   * the announcement of a new disk.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 

@@ -11,9 +11,9 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The last pass before a node stops, which recomputes the checksums that are out of date. A
- * checksum page that contains out-of-date checksums is marked on disk, but only this node knows
- * which of its blocks are affected. Without this pass, all blocks of a marked page would lose their
+ * The last pass before a node stops. The pass recomputes the checksums that are out of date. A flag
+ * on disk identifies each checksum page that contains out-of-date checksums, but only this node
+ * knows which blocks are affected. Without this pass, all blocks of a flagged page would lose their
  * checksums when the node stops.
  *
  * <p>Threading: one thread, after the clients have stopped.

@@ -121,7 +121,8 @@ public final class SyncWork {
 
   /**
    * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node may have
-   * written without the rebuilt member, or may have left partly written.
+   * written during the member's absence. The rebuild must also copy every chunk that a node may
+   * have left partly written.
    */
   private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {
@@ -140,8 +141,8 @@ public final class SyncWork {
   }
 
   /**
-   * Returns whether a change of members is waiting for the current pass to end. Such a change makes
-   * the pass outdated.
+   * Returns whether a change of members is waiting for the current pass to end. A change of members
+   * makes the current pass outdated.
    */
   public boolean isHeld() {
     return syncGate.isHeld();

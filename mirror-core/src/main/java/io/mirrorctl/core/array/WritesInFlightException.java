@@ -3,8 +3,8 @@ package io.mirrorctl.core.array;
 import java.io.IOException;
 
 /**
- * Thrown when a disk cannot be re-added yet because writes that were sent to it earlier may still
- * modify it.
+ * Thrown when a disk cannot be re-added yet, because earlier writes to the disk are still in flight
+ * and may modify the disk.
  */
 public final class WritesInFlightException extends IOException {
   private static final long serialVersionUID = 1L;

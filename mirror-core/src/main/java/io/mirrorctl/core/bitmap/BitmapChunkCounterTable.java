@@ -30,7 +30,8 @@ final class BitmapChunkCounterTable {
   }
 
   /**
-   * Returns a page, or null if it does not exist or is beyond the end of an array that has shrunk.
+   * Returns the page with the given number. Returns null if the page does not exist, or if the
+   * array has shrunk and no longer includes the page.
    */
   ChunkCounterPage page(int number) {
     AtomicReferenceArray<ChunkCounterPage> now = pages;
@@ -70,7 +71,7 @@ final class BitmapChunkCounterTable {
     return word(chunk) == 0;
   }
 
-  /** Counts one more writer, unless the counter is zero or saturated. */
+  /** Adds one writer to the chunk's counter, unless the counter is zero or at its maximum. */
   boolean begin(long chunk) {
     ChunkCounterPage page = pageOf(chunk);
     return page != null && page.begin(indexOf(chunk));

@@ -18,23 +18,24 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * Writes dirty bitmap pages to the members, one batch at a time.
+ * A writer that sends dirty bitmap pages to the members, one batch at a time.
  *
- * <p>While a batch is being written, pages accumulate for the next batch. Any number of threads
- * that need pages on stable storage therefore share one write and one flush, and an older image of
- * a page never overwrites a newer image.
+ * <p>While a batch is being written, pages accumulate for the next batch. All threads that need
+ * pages on stable storage therefore share one write and one flush. Because batches do not overlap,
+ * an older image of a page never overwrites a newer image.
  *
- * <p>Threading: the caller of any method must hold the bitmap's lock exactly once, and {@link
- * #await} releases the lock while it waits. Batches are written on a separate thread, without the
- * lock, so a batch runs to completion even if a waiting thread is interrupted.
+ * <p>Threading: the caller of any method must hold the bitmap's lock exactly once. {@link #await}
+ * releases the lock during the wait. A separate thread writes the batches without the lock, so a
+ * batch runs to completion even if a waiting thread is interrupted.
  *
- * <p>Failure: the pages of a failed batch stay dirty, and are written with the next batch that has
- * a waiter. A waiter sees only the failure of a batch that began after its wait began.
+ * <p>Failure: the pages of a failed batch stay dirty. The next batch that has a waiting caller
+ * writes those pages again. A waiting caller sees a batch's failure only if the batch began after
+ * the caller started to wait.
  */
 final class BitmapPageBatchWriter {
   /**
-   * The maximum number of pages in a batch. These 4 MiB hold the bits for 32 TiB in chunks of 1
-   * MiB.
+   * The maximum number of pages in a batch. A full batch is 4 MiB, which covers 32 TiB of data if
+   * each chunk is 1 MiB.
    */
   private static final int MAX_PAGES_PER_BATCH = 1024;
 
@@ -65,15 +66,18 @@ final class BitmapPageBatchWriter {
   /** The number of pages that have been written durably. */
   private long written;
 
-  /** The time at which the newest batch began or was about to begin. */
+  /**
+   * The start time of the newest batch. If a batch is about to begin, this field holds the time
+   * when the writer thread was requested.
+   */
   private long begunAt;
 
   /** Whether a thread is writing batches or is about to. */
   private boolean running;
 
   /**
-   * The number of threads in {@link #await}. Without a waiter, another batch begins only if it was
-   * requested.
+   * The number of threads in {@link #await}. If no caller is waiting, a new batch begins only after
+   * a call to {@code requestWrite}.
    */
   private int waiting;
 
@@ -116,10 +120,7 @@ final class BitmapPageBatchWriter {
     return waiting + firstWrites.size();
   }
 
-  /**
-   * Returns for how many milliseconds the current batch has been in flight, or empty if there is
-   * none.
-   */
+  /** Returns the age of the in-flight batch in milliseconds, or empty if no batch is in flight. */
   OptionalLong inFlightMillis() {
     return running
         ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - begunAt))
@@ -139,9 +140,10 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Notifies a write when the condition holds, or when pages could not be written. The condition
-   * must become true once the scheduled pages are durable. The pages must be requested separately
-   * with {@link #requestWrite}.
+   * Registers an asynchronous write that waits for the given condition. The write is notified when
+   * the condition holds or when a page write fails. The condition must become true once the
+   * scheduled pages are durable. The caller must also call {@link #requestWrite} to have the pages
+   * written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     firstWrites.add(durable, write);
@@ -167,7 +169,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Starts the thread that writes batches, after the writer role has been claimed.
+   * Starts the thread that writes batches. The caller must already have reserved the right to start
+   * the thread, for example through {@code requestWrite}.
    *
    * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
@@ -281,8 +284,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes batches, and then starts the data writes that waited for the last batch. In this order,
-   * a disk that blocks those data writes cannot delay a batch.
+   * Writes batches, and then starts the data writes that waited for the last batch. The data writes
+   * start last so that a disk that blocks a data write cannot delay a batch.
    */
   private void run() {
     try {
@@ -315,9 +318,9 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Fills a batch with the scheduled pages, if there is a waiter or a request for them. If this
-   * method throws, the batch has begun and must be {@linkplain #end ended} as failed, or all
-   * waiters would block forever.
+   * Fills a batch with the scheduled pages, if a caller is waiting or has requested a write. If
+   * this method throws, the batch has already begun, and the caller must {@linkplain #end end} the
+   * batch as failed. Without that call to {@code end}, all waiting callers would block forever.
    */
   private boolean begin(List<BitmapPage> batch) {
     lock.lock();

@@ -10,16 +10,16 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * Two copies of a slot's bits: the desired bits, and the bits that every member is known to have on
- * stable storage.
+ * Two in-memory copies of a bitmap slot's bits. One copy holds the desired bits. The other copy
+ * holds the bits that are known to be on stable storage on every member.
  *
  * <p>A bit is <em>stable</em> if it is set in two images of its page: the most recently encoded
  * image and the most recent durable image. A stable bit is still set after a crash, even if the
  * crash interrupts a page write. A bit stops being stable when its page is encoded with the bit
- * clear, and becomes stable when a page image with the bit set is durable.
+ * clear. A bit becomes stable when a page image that has the bit set becomes durable.
  *
- * <p>Threading: guarded by the bitmap's lock, except that any thread may call {@link #areStable}.
- * At most one image of a page is in flight at a time.
+ * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}. At
+ * most one image of a page is in flight at a time.
  */
 final class BitmapSlotBits {
   private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
@@ -95,16 +95,16 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the first chunk at or after the given chunk whose bit is set, or the number of chunks
-   * if there is none.
+   * Returns the number of the first chunk whose bit is set, searching from the given chunk
+   * inclusive. Returns the number of chunks if the search finds no set bit.
    */
   long nextSet(long chunk) {
     return nextWith(chunk, 0);
   }
 
   /**
-   * Returns the first chunk at or after the given chunk whose bit is clear, or the number of chunks
-   * if there is none.
+   * Returns the number of the first chunk whose bit is clear, searching from the given chunk
+   * inclusive. Returns the number of chunks if the search finds no clear bit.
    */
   long nextClear(long chunk) {
     return nextWith(chunk, -1);
@@ -177,7 +177,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Like {@link #encode}, but also includes every bit that counts as stable, and changes no state.
+   * Encodes a page like {@link #encode}, but changes no state. The result also includes every
+   * stable bit (a bit that is known to be set on disk).
    */
   void copy(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);

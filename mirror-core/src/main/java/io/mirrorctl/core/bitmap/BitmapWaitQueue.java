@@ -54,15 +54,18 @@ final class BitmapWaitQueue {
   }
 
   /**
-   * Called when pages could not be written. All waiting writes fall back to waiting on a thread,
-   * whichever pages they need.
+   * Handles a failed write of bitmap pages. Every queued data write falls back to waiting on a
+   * thread, even if that write needs other pages.
    */
   void failed() {
     parked.forEach(one -> ready.add(_ -> one.write.unmarked()));
     parked.clear();
   }
 
-  /** Starts the writes that are ready. May block for as long as a file system is frozen. */
+  /**
+   * Starts the writes that are ready. If a file system is frozen, this method may block until the
+   * file system is thawed.
+   */
   void begin() {
     Consumer<Batch> next = ready.poll();
     if (next == null) {

@@ -8,15 +8,17 @@ import java.lang.invoke.VarHandle;
  * A page that holds the counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16
  * bits and consists of two flags and a count.
  *
- * <p>The count is 0 if the chunk's bit is clear, and 1 or 2 if the chunk has no writer and is
- * waiting for the sweep. Any higher count is the number of writers plus 2. A count of 1 means that
- * the chunk has not been written since the sweep's last pass, or that its bit was set {@linkplain
- * SequentialWritePredictor ahead of a predicted write}. A flag is set only with a count of at least
- * 2, so after any activity on a chunk, the sweep needs two passes to clear its bit.
+ * <p>The count is 0 if the chunk's bit is clear. The count is 1 or 2 if the chunk has no writer and
+ * is waiting for the sweep, the periodic task that clears idle bits. A count above 2 is the number
+ * of writers plus 2. A count of 1 has two possible meanings: the chunk has not been written since
+ * the last sweep pass, or the chunk's bit was set {@linkplain SequentialWritePredictor ahead of a
+ * predicted write}. A counter that has a flag set always has a count of at least 2. After any
+ * activity on a chunk, the sweep therefore needs two passes to clear the chunk's bit.
  *
  * <p>Threading: a counter changes from or to zero only under the bitmap's lock. Any thread may make
- * the other changes, with compare-and-set. A page that was dropped because all its counters were
- * zero is therefore never used again.
+ * changes between nonzero values, using compare-and-set. A page is dropped only when all its
+ * counters are zero. Because a change from zero needs the lock, no thread uses a dropped page
+ * again.
  */
 final class ChunkCounterPage {
   static final int CHUNKS = 2048;
@@ -27,7 +29,10 @@ final class ChunkCounterPage {
   /** The chunk is being copied. */
   static final int RESYNC = 0x4000;
 
-  /** The mask of the count. A count of this value is saturated and accepts no more writers. */
+  /**
+   * The bit mask that extracts the count from a counter. A count equal to this mask is at its
+   * maximum and accepts no more writers.
+   */
   static final int COUNT = 0x3fff;
 
   private static final int SYNC = NEEDED | RESYNC;
@@ -35,7 +40,10 @@ final class ChunkCounterPage {
 
   private final short[] words = new short[CHUNKS];
 
-  /** Whether any counter may be 1 or 2 without a flag, so that the sweep must scan this page. */
+  /**
+   * Whether the periodic sweep that clears idle bits must scan this page. The scan is needed if any
+   * counter may have a count of 1 or 2 and no flag.
+   */
   private volatile boolean pending;
 
   int word(int index) {
@@ -62,7 +70,7 @@ final class ChunkCounterPage {
     wakeSweep();
   }
 
-  /** Counts one more writer, unless the counter is zero or saturated. */
+  /** Adds one writer to the chunk's counter, unless the count is zero or at its maximum. */
   boolean begin(int index) {
     while (true) {
       int word = word(index);
@@ -76,7 +84,10 @@ final class ChunkCounterPage {
     }
   }
 
-  /** Decrements the number of writers, and returns whether the counter was saturated before. */
+  /**
+   * Decrements the number of writers. Returns whether the count was at its maximum before this
+   * call.
+   */
   boolean end(int index, boolean needed) {
     while (true) {
       int word = word(index);
@@ -116,7 +127,9 @@ final class ChunkCounterPage {
     }
   }
 
-  /** Clears RESYNC, and sets NEEDED instead unless the chunk was copied. */
+  /**
+   * Clears the RESYNC flag. If the chunk was not copied, this method sets the NEEDED flag again.
+   */
   void endSync(int index, boolean copied) {
     while (true) {
       int word = word(index);
@@ -133,14 +146,17 @@ final class ChunkCounterPage {
     }
   }
 
-  /** Ages an idle chunk by one pass, from a count of 2 to 1. */
+  /**
+   * Lowers an idle chunk's count from 2 to 1, which is the first step toward clearing the chunk's
+   * bit.
+   */
   boolean age(int index) {
     return change(index, 2, 1);
   }
 
   /**
-   * Clears a chunk that has been idle long enough, from a count of 1 to 0. The caller must hold the
-   * bitmap's lock.
+   * Lowers the count from 1 to 0 for a chunk that has been idle long enough. The caller must hold
+   * the bitmap's lock.
    */
   boolean clear(int index) {
     return change(index, 1, 0);
@@ -169,7 +185,10 @@ final class ChunkCounterPage {
     pending = false;
   }
 
-  /** Returns whether the chunk was written, or marked for copying, since the last pass. */
+  /**
+   * Returns whether the chunk was written or flagged for copying since the last sweep for idle
+   * bits.
+   */
   static boolean isRecent(int word) {
     return (word & COUNT) > 1;
   }

@@ -11,16 +11,17 @@ import java.util.concurrent.locks.ReentrantLock;
  * A tracker that counts the writes in flight in each chunk, and makes each write wait until its
  * bits are durable.
  *
- * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep
- * for two reasons. First, a counter changes from zero only under the lock. A write therefore either
- * increments a nonzero counter with compare-and-set, which prevents the sweep from clearing the
- * bit, or sets the bit again under the lock. Second, a bit stops being stable (durably set) only
- * when a page image without the bit is encoded. That encoding happens under the lock, while the
- * chunk's counter is zero. If a write has been counted and then finds its bit stable, the bit
- * therefore stays stable.
+ * <p>A write whose bits are already durable takes no lock. For two reasons, this lock-free path
+ * cannot race with the sweep that clears idle bits. First, a counter changes from zero only under
+ * the lock. If the counter is nonzero, a write increments the counter with compare-and-set, which
+ * prevents the sweep from clearing the bit. If the counter is zero, the write sets the bit again
+ * under the lock. Second, a bit stops being stable (durably set) only when a page image without the
+ * bit is encoded. An image without the bit is encoded only under the lock, and only if the chunk's
+ * counter is zero. A stable bit therefore stays stable for a write that has already incremented the
+ * counter.
  *
- * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot
- * deadlock.
+ * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
+ * chunk order, so waiting writers cannot deadlock.
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
@@ -48,10 +49,10 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write like {@link #start(long, long)}, but lets the caller decide whether the write is
-   * used to predict sequential writes.
+   * Counts a write like {@link #start(long, long)}. The caller decides whether the predictor of
+   * sequential writes takes this write into account.
    *
-   * @param leads whether the write may advance a sequence of writes
+   * @param leads whether the write may extend a run of sequential writes
    */
   void start(long first, long last, boolean leads) throws IOException {
     count(first, last);
@@ -79,8 +80,8 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write in the given chunks if their bits are already durable. Otherwise does nothing
-   * and returns false.
+   * Counts a write in the given chunks if their bits are already durable. If any bit is not
+   * durable, this method does nothing and returns false.
    */
   boolean tryStart(long first, long last) {
     if (slot.isIdle() || !slot.bits().areStable(first, last)) {
@@ -102,10 +103,12 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write in the given chunks, and writes their bits on the next {@link Batch#submit}.
+   * Counts a write in the given chunks. The next {@link Batch#submit} writes the bits of those
+   * chunks.
    *
    * @param write notified when the bits are durable
-   * @return false, with nothing done, if the write has to wait for something other than its bits
+   * @return false if the write has to wait for something other than its bits; this method has then
+   *     changed nothing
    */
   boolean startFirst(long first, long last, Batch batch, BitmapWaiter write) {
     boolean leads = ahead.mayAdvanceSequence(last);
@@ -178,7 +181,8 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a writer, or returns false if the counter is saturated. The caller must hold the lock.
+   * Adds a writer to the chunk's counter, or returns false if the counter is at its maximum. The
+   * caller must hold the lock.
    */
   private boolean tryCount(long chunk) {
     if (!counters.isZero(chunk)) {

@@ -10,19 +10,19 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>The counter of an idle chunk is 2. One pass lowers the counter to 1, and a later pass lowers
  * the counter to 0 and clears the bit. Only a pass lowers a counter to 1. If a counter is 1 both
- * before and after the members are flushed, the chunk was therefore neither written nor copied in
- * between. Everything ever written to the chunk is then on stable storage on all members. A counter
- * can also rise to 1 during the flush, when its bit is set {@linkplain SequentialWritePredictor
- * ahead of a predicted write}. Clearing such a bit is safe too, because the chunk has not been
- * written since the bit was clear.
+ * before and after a flush of the members, the chunk was therefore neither written nor copied in
+ * between. After the flush, all data of an unchanged chunk is on stable storage on all members. A
+ * counter can also rise to 1 during the flush, if the chunk's bit is set {@linkplain
+ * SequentialWritePredictor ahead of a predicted write}. Clearing the bit of a predicted chunk is
+ * also safe, because the chunk has not been written since its bit was last clear.
  *
- * <p>A pass writes a {@link io.mirrorctl.core.format.RollbackDetectionCounter} to the members if a
- * write has ended since the previous pass. A pass also writes a trace before clearing bits. A disk
- * that was reverted to an earlier state therefore either has an older trace, or lacks only the data
- * written since the last pass.
+ * <p>A pass writes a new trace ({@link io.mirrorctl.core.format.RollbackDetectionCounter}) to the
+ * members if a write has ended since the previous pass. A pass also writes a new trace before
+ * clearing bits. A disk that was reverted to an earlier state therefore either has an older trace,
+ * or lacks only the data written since the last pass.
  *
- * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
- * page of counters at a time.
+ * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
+ * one page of counters at a time.
  */
 final class IdleBitmapBitCleaner {
   private final ReentrantLock lock;
@@ -92,8 +92,9 @@ final class IdleBitmapBitCleaner {
   }
 
   /**
-   * Flushes the members and updates the trace and the header, as required before bits are cleared.
-   * Returns the event count at which bits may be cleared, or empty if clearing is not allowed.
+   * Prepares to clear bits: flushes the members, and updates the trace (the counter that detects a
+   * rollback) and the bitmap header. Returns the event count at which bits may be cleared, or empty
+   * if clearing is not allowed.
    */
   private OptionalLong prepareToClear() throws IOException {
     OptionalLong events = clearableAtEvents();

@@ -17,8 +17,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.UnaryOperator;
 
 /**
- * The on-disk state of a bitmap slot: its header and bits, and which of them are durable on the
- * members.
+ * The on-disk state of a bitmap slot. This class holds the slot's header and bits, and tracks which
+ * changes are durable on the members.
  *
  * <p>Threading: the caller must hold the bitmap's lock, unless a method says otherwise.
  */
@@ -37,24 +37,31 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   private final Map<Integer, Integer> encodedAfter = new HashMap<>();
 
-  /** The newest trace, which is either on the members already or being written to them. */
+  /**
+   * The newest trace (the counter that detects a rollback). The members already have this trace, or
+   * its write is in flight.
+   */
   private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
 
-  /** The newest trace that all members have. */
+  /** The newest trace (the counter that detects a rollback) that all members have. */
   private RollbackDetectionCounter durableTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The newest trace that all members have, or {@link RollbackDetectionCounter#NONE} if this slot
-   * has not written a trace yet. Any thread may read this field.
+   * The newest trace (the counter that detects a rollback) that all members have. The value is
+   * {@link RollbackDetectionCounter#NONE} until this slot has written a trace. Any thread may read
+   * this field.
    */
   private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
-  /** The minimum sequence number of the next trace, or 0 if the bitmap writes no traces. */
+  /**
+   * The minimum sequence number of the next trace (the counter that detects a rollback), or 0 if
+   * the bitmap writes no traces.
+   */
   private long minTraceNumber;
 
   /**
-   * Whether the slot has been idle for a while. In that case, even an old snapshot of a member may
-   * contain the newest trace.
+   * Whether the slot has been idle for a while. If the slot is idle, even an old snapshot of a
+   * member may contain the newest trace (the counter that detects a rollback).
    */
   private volatile boolean idle;
 
@@ -82,9 +89,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Starts writing traces, continuing from the trace that was found on the members.
+   * Starts writing traces (counters that detect a rollback), continuing from the trace that was
+   * found on the members.
    *
-   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
+   * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher
    *     number
    */
   void continueTracesFrom(RollbackDetectionCounter found, long atLeast) {
@@ -94,36 +102,38 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     idle = isTraced();
   }
 
-  /** Returns whether the slot's last page holds a trace. */
+  /** Returns whether the slot's last page holds a trace (the counter that detects a rollback). */
   boolean isTraced() {
     return minTraceNumber > 0 && RollbackDetectionCounter.hasRoom(bits.chunks());
   }
 
   /**
-   * Returns the newest trace that is durable on all members, or {@link
-   * RollbackDetectionCounter#NONE} if this slot has not written a trace yet. Any thread may call
-   * this method.
+   * Returns the newest trace (the counter that detects a rollback) that is durable on all members.
+   * Returns {@link RollbackDetectionCounter#NONE} until this slot has written a trace. Any thread
+   * may call this method.
    */
   RollbackDetectionCounter ownTrace() {
     return ownTrace;
   }
 
-  /** Returns the newest trace, whether or not it is durable. */
+  /**
+   * Returns the newest trace (the counter that detects a rollback), whether or not it is durable.
+   */
   RollbackDetectionCounter trace() {
     return trace;
   }
 
   /**
-   * Marks the slot as idle because no data has been written since the last trace. The next data
-   * write must wait until a new trace is durable.
+   * Marks the slot as idle because no data has been written since the last trace (the counter that
+   * detects a rollback). The next data write must wait until a new trace is durable.
    */
   void markIdle() {
     idle = isTraced();
   }
 
   /**
-   * Returns whether data may be written only after {@link #markActive} has been called. Any thread
-   * may call this method.
+   * Returns whether the slot is idle. An idle slot requires a call to {@link #markActive} before
+   * any data is written. Any thread may call this method.
    */
   boolean isIdle() {
     return idle;
@@ -137,9 +147,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Writes two consecutive new traces to all members, and returns when they are durable. A member
-   * loses at most one trace in a crash, so a member that has neither of the two traces is out of
-   * date.
+   * Writes two consecutive new traces (counters that detect a rollback) to all members, and returns
+   * when both are durable. A member loses at most one trace in a crash, so a member that has
+   * neither of the two traces is out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
@@ -148,14 +158,18 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     }
   }
 
-  /** Writes a new trace to all members, and returns when it is durable. */
+  /**
+   * Writes a new trace (the counter that detects a rollback) to all members, and returns when the
+   * write is durable.
+   */
   void advance() throws IOException {
     commit.write(tracePage());
   }
 
   /**
-   * Stores the number of the current durable trace in the next trace. The number shows that any
-   * member with the current durable trace has the data of all chunks whose bits are cleared.
+   * Copies the sequence number of the durable trace (the counter that detects a rollback) into the
+   * {@code cleared} field of the next trace. A member that has reached the {@code cleared} number
+   * holds the data of every chunk whose bit was cleared.
    */
   void clearsBehindTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -168,8 +182,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Sets a chunk's bit, and schedules the bit's page for writing unless the bit is already
-   * {@linkplain BitmapSlotBits stable} on disk.
+   * Sets a chunk's bit and schedules the bit's page for writing. The page is not scheduled if the
+   * bit is already {@linkplain BitmapSlotBits durably set} on disk.
    */
   void set(long chunk) {
     bits.set(chunk);
@@ -207,8 +221,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Like {@link #awaitDurable}, but notifies the write instead of blocking a thread; see {@link
-   * BitmapPageBatchWriter#whenDurable}.
+   * Notifies the given write when the bits of the chunk range are durable. Unlike {@link
+   * #awaitDurable}, this method does not block; see {@link BitmapPageBatchWriter#whenDurable}.
    */
   void whenDurable(long first, long last, BitmapWaiter write) {
     commit.whenDurable(() -> bits.areStable(first, last), write);
@@ -249,7 +263,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     commit.write(all);
   }
 
-  /** Changes the header, and returns when page 0 and a new trace are durable. */
+  /**
+   * Changes the header, and returns when page 0 and a new trace (the counter that detects a
+   * rollback) are durable.
+   */
   void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
     header = change.apply(header);
     BitSet pages = isTraced() ? tracePage() : new BitSet();
@@ -266,8 +283,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether the header and trace on all members allow bits to be cleared at the given event
-   * count.
+   * Returns whether bits may be cleared at the given event count. The answer depends on the header
+   * and the trace (the counter that detects a rollback) that are durable on all members.
    */
   boolean isClearedAtLeast(long events) {
     return durableHeader != null
@@ -286,8 +303,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns for how many milliseconds the current page write has been in flight, or empty if there
-   * is none.
+   * Returns the age of the in-flight page write in milliseconds, or empty if no page write is in
+   * flight.
    */
   OptionalLong pageWriteMillis() {
     return commit.inFlightMillis();
@@ -305,8 +322,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Copies all pages for a new member. Page writes that are already in flight do not reach the new
-   * member, so their pages do not count as durable until they are written again.
+   * Copies all pages for a new member. A page write that is already in flight does not reach the
+   * new member. A page that was in flight during the copy must therefore be written again before it
+   * counts as durable.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copies++;
@@ -321,7 +339,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     }
   }
 
-  /** Encodes a page as it would be written now, from position 0 to the buffer's limit. */
+  /**
+   * Encodes the current contents of a page into the buffer. The result extends from position 0 to
+   * the buffer's limit.
+   */
   void copyPage(int page, ByteBuffer image) {
     image.clear().put(new byte[BitmapPage.BYTES]).clear();
     if (page == 0) {

@@ -6,14 +6,17 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Decides when a slot writes traces to the members: on every pass of the sweep, and on a client's
- * flush if the cost is low. A trace is written only if data has been written since the previous
- * trace.
+ * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback)
+ * to the members. A trace is written on every pass of the sweep, and also on a client's flush if
+ * the cost is low. A trace is written only if data has been written since the previous trace.
  *
  * <p>Threading: thread-safe.
  */
 final class RollbackCounterScheduler {
-  /** Flushes spend at most about 1/SHARE of their time writing traces. */
+  /**
+   * Limits the cost of writing traces (counters that detect a rollback). Flushes spend at most
+   * about 1/SHARE of their time on traces.
+   */
   private static final int SHARE = 20;
 
   private final ReentrantLock lock;
@@ -21,10 +24,16 @@ final class RollbackCounterScheduler {
   private final Ticker ticker;
   private final AtomicBoolean flushing = new AtomicBoolean();
 
-  /** Whether a write has ended since the last trace was started. */
+  /**
+   * Whether a data write has ended since the last update of the trace (the counter that detects a
+   * rollback) began.
+   */
   private volatile boolean writtenSinceTrace;
 
-  /** The ticker time before which no flush writes a trace. */
+  /**
+   * The earliest ticker time at which a flush may write a trace (the counter that detects a
+   * rollback).
+   */
   private volatile long dueAt;
 
   RollbackCounterScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
@@ -41,14 +50,17 @@ final class RollbackCounterScheduler {
     }
   }
 
-  /** Returns whether a write has ended since the last trace was started. */
+  /**
+   * Returns whether a data write has ended since the last update of the trace (the counter that
+   * detects a rollback) began.
+   */
   boolean isDue() {
     return writtenSinceTrace;
   }
 
   /**
-   * Writes a trace, if one is due, after a client's flush. The flush completes when this method
-   * returns.
+   * Writes a trace (the counter that detects a rollback) after a client's flush, if a trace is due.
+   * The flush completes when this method returns.
    */
   void flushed() {
     if (writtenSinceTrace && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
@@ -63,10 +75,11 @@ final class RollbackCounterScheduler {
   }
 
   /**
-   * Writes new traces, and returns when they are durable. The traces distinguish the current
-   * members from any snapshot that was taken before the last completed write.
+   * Writes new traces (counters that detect a rollback), and returns when they are durable. The new
+   * traces distinguish the current members from any snapshot that predates the last completed
+   * write.
    *
-   * @return false if nothing was written since the last trace
+   * @return false if no data was written since the last trace
    */
   boolean writeTraces() throws IOException {
     if (!writtenSinceTrace) {

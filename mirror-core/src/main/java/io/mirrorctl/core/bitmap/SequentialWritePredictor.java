@@ -3,29 +3,29 @@ package io.mirrorctl.core.bitmap;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A predictor that sets the bits of chunks that will probably be written next, so that a sequential
- * writer does not wait at each new chunk.
+ * A predictor that sets the bitmap bits of the chunks that will probably be written next. A
+ * sequential writer therefore does not wait at each new chunk.
  *
- * <p>A sequence is a run of consecutive chunks that were written since the last sweep pass. The
- * predictor expects the sequence to continue, and sets the bits of as many following chunks as the
- * run contains, up to 64 MiB. After a crash, the extra data that the resync copies therefore never
- * exceeds the amount that was written shortly before the crash.
+ * <p>A run is a series of consecutive chunks that were written since the last sweep for idle bits.
+ * The predictor expects a run to continue. For a run of N chunks, the predictor sets the bits of
+ * the next N chunks, up to 64 MiB. Prediction therefore adds no more data to the resync after a
+ * crash than clients wrote shortly before the crash.
  *
- * <p>A predicted chunk's counter is 1 until the chunk is written, whereas a chunk written since the
- * last pass never has a counter of 1. A predicted chunk therefore does not lengthen a run. The
- * first write to a predicted chunk shows how far the sequence has advanced. If the sequence does
- * not reach a predicted chunk, the next sweep pass may clear the chunk's bit.
+ * <p>A predicted chunk's counter is 1 until the chunk is written. A chunk that was written since
+ * the last sweep never has a counter of 1. A predicted chunk therefore does not lengthen a run. The
+ * first write to a predicted chunk shows how far the run has advanced. If the run does not reach a
+ * predicted chunk, the next sweep may clear the chunk's bit.
  *
  * <p>Threading: thread-safe.
  */
 final class SequentialWritePredictor {
   /**
-   * The maximum number of bytes whose bits are set ahead of a sequential writer. A resync copies
-   * this amount in a few tenths of a second.
+   * The maximum distance, in bytes, by which the predictor sets bits ahead of a sequential writer.
+   * A resync copies this much data in a few tenths of a second.
    */
   private static final long MAX_BYTES = 64 << 20;
 
-  /** The maximum number of chunks to mark ahead, however small the chunks are. */
+  /** The maximum number of chunks whose bits are set in advance, regardless of the chunk size. */
   private static final int MAX_CHUNKS = 256;
 
   private final ReentrantLock lock;
@@ -45,8 +45,8 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Returns whether a write that ends in the given chunk may extend a run of sequential writes. The
-   * write must not have been counted yet.
+   * Returns whether a write that ends in the given chunk may extend a run of sequential writes.
+   * Call this method before the write increments its chunk counters.
    */
   boolean mayAdvanceSequence(long last) {
     return maxChunks > 0 && !isRecent(last);
@@ -76,8 +76,9 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Sets more bits ahead of a sequential writer that is about to wait for a bitmap page anyway, so
-   * that the extra bits are written in the same batch. The caller must hold the lock.
+   * Sets more bits ahead of a sequential writer. The writer is about to wait for a bitmap page
+   * anyway, so the extra bits are written in the same batch as that page. The caller must hold the
+   * lock.
    */
   void setBits(long first, long last) {
     int run = run(first);
@@ -104,7 +105,7 @@ final class SequentialWritePredictor {
     return run;
   }
 
-  /** Returns whether half of the bits that were set ahead have been used up. */
+  /** Returns whether the writer has used half of the bits that the predictor set in advance. */
   private boolean isDue(long last, int run) {
     for (long chunk = last + 1; chunk <= last + (run + 1) / 2; chunk++) {
       if (counters.isZero(chunk)) {

@@ -24,33 +24,36 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The write-intent bitmap of one slot, which records the chunks in which the array's members may
- * differ.
+ * The write-intent bitmap of one slot. The bitmap records the chunks in which the array's members
+ * may differ.
  *
  * <p>Contract: the bits of a write's chunks are durable on every member from {@link #startWrite} to
- * {@link #endWrite}, and afterwards until all data has been flushed while all roles are in sync. A
- * bit on disk may be set unnecessarily, and is set early for a client that writes sequentially, but
- * it is never wrongly clear. A chunk that has to be copied is called <em>needed</em>, and keeps its
- * bit until the copy has succeeded.
+ * {@link #endWrite}. After the write, the bits stay set until a flush of all data completes with
+ * all roles in sync. A bit on disk may be set unnecessarily, but a bit is never wrongly clear. If a
+ * client writes sequentially, the bitmap sets bits ahead of the client. A chunk that has to be
+ * copied is called <em>needed</em>, and keeps its bit until the copy has succeeded.
  *
  * <p>Units: ranges are in 512-byte sectors from the start of the array's data, and chunks are
  * numbered from 0. A range that extends past the end of the array is rejected with {@link
  * IllegalArgumentException}.
  *
- * <p>Threading: thread-safe. A write to chunks whose bits are durable takes no lock. Only {@link
- * #startWrite}, {@link #markNeeded}, {@link #sweep}, {@link #flushClean}, {@link #updateHeader},
- * {@link #rewriteAll} and {@link #resize} perform I/O. A thread that is interrupted while waiting
- * in one of them gets {@link InterruptedIOException} with its interrupt status set, and page writes
- * in flight run to completion.
+ * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
+ * Only {@link #startWrite}, {@link #markNeeded}, {@link #sweep}, {@link #flushClean}, {@link
+ * #updateHeader}, {@link #rewriteAll} and {@link #resize} perform I/O. If a thread is interrupted
+ * during a wait for bitmap I/O, the thread gets {@link InterruptedIOException} and its interrupt
+ * status is set. Page writes in flight still run to completion after an interrupt.
  *
- * <p>Failure: if pages cannot be written, the threads that wait for them get an {@link
- * IOException}, and the next thread that needs the bitmap retries the write.
+ * <p>Failure: if a page write fails, the waiting threads get an {@link IOException}. The next
+ * thread that needs the bitmap retries the page write.
  */
 public final class WriteIntentBitmap {
   /** The number of chunks processed per acquisition of the lock. */
   private static final int CHUNKS_PER_STEP = 64 * 1024;
 
-  /** Guards the slot, and changes of a counter from or to zero. Never held during I/O. */
+  /**
+   * Guards the slot. A thread must also hold this lock to change a chunk's counter from zero or to
+   * zero. The lock is never held during I/O.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
   /** Serializes sweeps and resizes. Acquired before {@link #lock}. */
@@ -73,12 +76,11 @@ public final class WriteIntentBitmap {
   private volatile BitmapGeometry geometry;
 
   /**
-   * Creates a bitmap in which no bit is set. The state of the bitmap's copies on the members is
-   * treated as unknown.
+   * Creates a bitmap in which no bit is set. The new bitmap assumes nothing about the bitmap pages
+   * that are stored on the members.
    *
    * @param geometry the array size and chunk size
-   * @param header the header that page 0 will contain from its next write on; it must have the same
-   *     geometry
+   * @param header the header for future writes of page 0; the header must have the same geometry
    */
   public WriteIntentBitmap(
       BitmapGeometry geometry, BitmapHeader header, BitmapStorage storage, Env env) {
@@ -118,8 +120,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Like {@link #load(ByteBuffer)}, for bits that were sized for a recent geometry of the bitmap.
-   * Bits past the current end are ignored.
+   * Merges in bits like {@link #load(ByteBuffer)}, but accepts bits from before a recent resize of
+   * the bitmap. Bits past the current end of the bitmap are ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
     load(of, bits, false);
@@ -177,9 +179,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Counts a write in each chunk of the range, and returns when all their bits are durable. Only
-   * then may the data be written to a member. Every successful call must be followed by one {@link
-   * #endWrite} of the same range. The call waits while a chunk has the maximum of 16381 writers.
+   * Counts a write in each chunk of the range, and returns when the bits of all those chunks are
+   * durable. The caller must not write the data to a member before this method returns. Every
+   * successful call must be followed by one {@link #endWrite} of the same range. If a chunk already
+   * has the maximum of 16381 writers, the call waits.
    *
    * @throws IOException if the bits could not be made durable, in which case the write is not
    *     counted
@@ -208,13 +211,13 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Starts a write like {@link #startWrite}, but asynchronously, if the bits of the write's chunks
-   * are not yet durable. The bits are written on the next {@link Batch#submit}.
+   * Starts a write like {@link #startWrite}, but asynchronously. This method applies only if the
+   * bits of the write's chunks are not yet durable. The next {@link Batch#submit} writes the bits.
    *
-   * @param write notified when the bits are durable or cannot be made durable; in both cases one
-   *     {@link #endWrite} must follow
-   * @return false, with nothing done, if the write would have to wait for something other than its
-   *     bits, or need not wait at all
+   * @param write the callback to notify when the bits are durable or cannot be made durable; in
+   *     both cases one {@link #endWrite} must follow
+   * @return false if the write need not wait at all, or would have to wait for something other than
+   *     its bits. A call that returns false has no effect
    */
   public boolean startFirstWrite(SectorRange range, Batch batch, BitmapWaiter write) {
     BitmapGeometry now = geometry;
@@ -243,24 +246,25 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records that a client's flush has made all its writes durable. Occasionally writes a trace, so
-   * that an older state of a member is not mistaken for the current state.
+   * Records that a flush has made all writes of a client durable. Occasionally writes a trace
+   * ({@code RollbackDetectionCounter}) to the members, so that an older state of a member is not
+   * mistaken for the current state.
    */
   public void flushed() {
     traceScheduler.flushed();
   }
 
   /**
-   * Returns the first chunk at or after the given chunk that has to be copied and is not being
-   * copied.
+   * Returns the next chunk that needs a copy, searching from the given chunk inclusive. Skips
+   * chunks that are already being copied.
    */
   public OptionalLong nextNeeded(long fromChunk) {
     return counters.nextNeeded(fromChunk, geometry.chunks());
   }
 
   /**
-   * Returns whether any chunk of the range has to be copied or is being copied. A range past the
-   * last chunk counts as needed.
+   * Returns whether any chunk of the range has to be copied or is being copied. Returns true for a
+   * range past the last chunk.
    */
   public boolean isAnyNeeded(SectorRange range) {
     BitmapGeometry now = geometry;
@@ -296,8 +300,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether the in-sync members may differ in a chunk that needs a copy. If so, the chunk
-   * has to be copied between those members too.
+   * Returns whether the in-sync members may differ in a chunk that needs a copy. If the in-sync
+   * members may differ, the chunk also has to be copied between them.
    */
   public boolean mayDiffer(long chunk) {
     return untracked.get(chunk) || extended.get(chunk);
@@ -357,7 +361,10 @@ public final class WriteIntentBitmap {
     markMissed(range);
   }
 
-  /** Like {@link #markNeeded}, for data that is equal on the members that remain in sync. */
+  /**
+   * Marks chunks as needing a copy, like {@link #markNeeded}. Use this method if the in-sync
+   * members are known to hold identical data in the range.
+   */
   public void markMissed(SectorRange range) throws IOException {
     if (range.isEmpty()) {
       return;
@@ -372,8 +379,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk as needing a copy to a returning member. Call this method once all new
-   * writes reach that member.
+   * Marks every dirty chunk as needing a copy to a returning member. Call this method after the
+   * returning member has started to receive all new writes.
    */
   public void markDirtyNeeded() {
     needDirtyChunks(true);
@@ -381,7 +388,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Marks every dirty chunk as needing a copy, because a member may have lost unflushed writes.
-   * This method must be called before the member's next successful flush.
+   * This method must be called before another flush succeeds on the affected member.
    */
   public void markDirtyUntracked() {
     needDirtyChunks(false);
@@ -408,10 +415,11 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. A chunk's bit is
-   * cleared by the second pass after the chunk was last written or copied. If the array is not in
-   * sync at that time, a later pass clears the bit. Bits are cleared only after all members have
-   * been flushed and the durable header's events_cleared equals the superblock's event count.
+   * Runs one pass that clears the bits of idle chunks. Call this method every daemon_sleep seconds.
+   * After the last write or copy of a chunk, the second pass clears the chunk's bit. If the array
+   * is not in sync during the second pass, a later pass clears the bit. A pass clears bits only if
+   * two conditions hold: all members have been flushed, and events_cleared in the durable header
+   * equals the superblock's event count.
    */
   public void sweep() throws IOException {
     sweepWith(IdleBitmapBitCleaner::pass);
@@ -500,11 +508,11 @@ public final class WriteIntentBitmap {
 
   /**
    * Passes the current image of every page to a sink, including bits that are not yet durable. The
-   * images initialize the bitmap of a new member, which receives all later page writes. Pages that
-   * are currently being written to the other members reach the new member later.
+   * images initialize the bitmap of a new member, which receives all later page writes. If a page
+   * write to the other members is in flight, the new member receives that page later.
    *
-   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that
-   *     it receives is reused
+   * @param sink the receiver of the images. This method holds the lock during each call to the
+   *     sink, so no bit can change. The buffer passed to the sink is reused
    */
   public void copyTo(PageSink sink) throws IOException {
     update(() -> slot.copyTo(sink));
@@ -527,10 +535,11 @@ public final class WriteIntentBitmap {
 
   /**
    * Changes the size of the bitmap. The chunk size must not change. Chunks that are wholly or
-   * partly new become needed, unless the members are known to be equal there. Returns when all
-   * pages are durable; the header that records the new size is written last. If writing fails, the
-   * new size remains in effect in memory, and the call may be repeated or another call may restore
-   * the old size. No chunk may be copied during the call.
+   * partly new are marked as needing a copy, unless the new range is known to be identical on all
+   * members. Returns when all pages are durable; the header that records the new size is written
+   * last. If writing fails, the new size remains in effect in memory. After a failure, the caller
+   * may repeat the call or restore the old size with another call. No chunk may be copied during
+   * the call.
    *
    * @param equal whether the new range is identical on all members
    * @throws IllegalStateException if a write is in flight in a chunk that would be removed
@@ -600,20 +609,21 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Continues this slot's sequence of traces from the trace that was found on the members. This
-   * method must be called before anything is written.
+   * Makes this slot's trace (the counter that detects a rollback) continue from the value that was
+   * found on the members. This method must be called before anything is written.
    *
-   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
-   *     number
+   * @param atLeast the sequence number of the next trace, unless the trace on the members requires
+   *     a higher number
    */
   public void follow(RollbackDetectionCounter found, long atLeast) {
     update(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
-   * Returns the newest trace that all members have at the end of the slot's last page. Returns
-   * {@link RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or does not
-   * write traces.
+   * Returns the newest trace (the counter that detects a rollback) that has reached all members.
+   * Each member stores the trace at the end of the slot's last page. Returns {@link
+   * RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or does not write
+   * traces.
    */
   public RollbackDetectionCounter trace() {
     return slot.ownTrace();
@@ -650,7 +660,10 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** Returns the number of pages written so far, each to all members. */
+  /**
+   * Returns the number of page writes so far. Writing one page to all members counts as one page
+   * write.
+   */
   public long pagesWritten() {
     return locked(slot::written);
   }

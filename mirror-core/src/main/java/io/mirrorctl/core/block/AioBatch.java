@@ -10,10 +10,10 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * A batch of disk requests that are submitted to the kernel with a single io_submit. Requests that
- * a frozen file system could block are submitted after the others, with one call per file system.
- * If the caller blocks, another thread {@linkplain #moveRest takes over} the remaining requests to
- * other file systems.
+ * A batch of disk requests that are submitted to the kernel with a single io_submit. A frozen file
+ * system can block some requests. The batch submits those requests after all others, with one call
+ * per file system. If the caller blocks, another thread {@linkplain #moveRest takes over} the
+ * remaining requests to other file systems.
  */
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
@@ -62,15 +62,18 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests have different blockers, so that one blocked file system could delay the
-   * requests to other file systems.
+   * Whether the requests may block on different file systems or disks. One blocked file system
+   * could then delay the requests to the other file systems.
    */
   private boolean severalBlockers;
 
   @GuardedBy("this")
   private boolean submitting;
 
-  /** The context whose completions another thread delivers if this batch's thread is blocked. */
+  /**
+   * The AIO context that this batch is using. If this batch's thread is blocked, another thread
+   * delivers the completions from the context.
+   */
   @GuardedBy("this")
   private AioContext context;
 
@@ -84,16 +87,16 @@ final class AioBatch implements Batch {
   private int callsSeen;
 
   /**
-   * The number of batches whose completions are left to another thread after a wait for completions
-   * has timed out.
+   * The length of the pause, in batches, that follows a timed-out wait for completions. During the
+   * pause, another thread delivers the completions.
    */
   private static final int PAUSE = 16;
 
   private int pause;
 
   /**
-   * The context whose completions the batch's user delivers incrementally, or null if there is
-   * none.
+   * The AIO context from which the submitting thread delivers completions, a few per call. The
+   * field is null if the batch has no such context.
    */
   private AioContext kept;
 
@@ -306,8 +309,8 @@ final class AioBatch implements Batch {
       long result = to.submit(kernel, all - given, pointers.address() + 8L * given);
       if (result > 0) {
         given += (int) result;
-      } else if (!Errno.EINTR.is(
-          result)) { // The error applies only to the first request, which was not started.
+      } else if (!Errno.EINTR.is(result)) {
+        // The error applies only to the first request, which was not started.
         long block = pointers.get(LONG, 8L * given++) - blocks.address();
         Errno known = Errno.EOPNOTSUPP.is(result) ? Errno.EOPNOTSUPP : Errno.EAGAIN;
         submissions.end((int) blocks.get(LONG, block), known.result());
@@ -316,8 +319,7 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Returns whether the batch's thread has stayed in a single kernel call since this method was
-   * last called.
+   * Returns whether the batch's thread is still in the same system call as at the previous check.
    */
   synchronized boolean isBlocked() {
     boolean held = submitting && calls == callsSeen;

@@ -201,8 +201,8 @@ final class AioContext {
   }
 
   /**
-   * A pool of small Linux AIO contexts for threads that wait for the completion of their own
-   * requests. Each thread has exclusive use of a context while it waits.
+   * A pool of small Linux AIO contexts for threads that wait for their own requests to complete. A
+   * waiting thread has exclusive use of one context.
    *
    * <p>Threading: thread-safe.
    */

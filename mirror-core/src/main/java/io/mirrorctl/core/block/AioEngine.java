@@ -10,12 +10,12 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One thread delivers
- * the completions, except those that a submitting thread {@linkplain Batch#submitAndDeliver waits
- * for} itself.
+ * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One engine thread
+ * normally delivers the completions. A submitting thread may instead {@linkplain
+ * Batch#submitAndDeliver wait for} its own completions and deliver them.
  *
- * <p>A killed process does not disappear until the kernel has completed its submitted requests, so
- * its file locks outlast all of its writes.
+ * <p>A killed process does not disappear until the kernel has completed the submitted requests. The
+ * process therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -56,10 +56,7 @@ public final class AioEngine implements Closeable {
 
   private final AioRequestTable places;
 
-  /**
-   * The batches that are currently being submitted and whose submitting thread may be blocked by
-   * one of several files.
-   */
+  /** The batches that are being submitted now and that could block on any of several files. */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
   /** A callback for the completion of one request. */
@@ -145,8 +142,8 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Assists threads that have been blocked by one disk since the last call. Another thread submits
-   * the remaining requests of each blocked thread, and delivers the completions on its behalf.
+   * Assists each thread that has been blocked on one disk since the previous call of this method.
+   * Another thread submits the blocked thread's remaining requests and delivers the completions.
    */
   public void assistBlockedThreads() {
     for (AioBatch held : submitting) {
@@ -210,8 +207,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch, which must be left empty after use. A virtual thread
-   * lives for only one task, so its batch does not support files.
+   * Returns the calling thread's own batch. The caller must leave the batch empty after use. The
+   * batch of a virtual thread does not support files, because a virtual thread lives for only one
+   * task.
    *
    * @return the batch, or empty if this host does not allow Linux AIO
    */
@@ -222,27 +220,30 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch of the kind that {@link #batchThatMayWait} creates. The
-   * caller must leave the batch empty after use. On a virtual thread or without Linux AIO, the
-   * batch does not support files.
+   * Returns the calling thread's own batch, which may block like a batch from {@link
+   * #batchThatMayWait}. The caller must leave the batch empty after use. On a virtual thread or
+   * without Linux AIO, the batch does not support files.
    */
   public static Batch ofThreadThatMayWait() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
   }
 
-  /** Returns the context for requests whose completions the engine's thread delivers. */
+  /**
+   * Returns the shared AIO context. The engine's thread delivers the completions from the shared
+   * context.
+   */
   AioContext common() {
     return common;
   }
 
-  /** Returns the contexts for requests whose submitting thread delivers their completions. */
+  /** Returns the pool of AIO contexts for threads that deliver their own completions. */
   ContextPool own() {
     return own;
   }
 
   /**
-   * Returns the contexts for requests whose submitting thread delivers completions while it submits
-   * more.
+   * Returns the pool of AIO contexts for threads that alternate between submitting requests and
+   * delivering completions.
    */
   ContextPool busy() {
     return busy;
@@ -253,8 +254,8 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Completes a request that has finished or was never started. Never throws, because other
-   * completions follow.
+   * Runs the completion callback of a request that has finished or was never started. This method
+   * never throws, because the caller has more completions to deliver.
    */
   void end(int place, int result) {
     try {
@@ -280,9 +281,8 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers the completions of the requests that the calling thread has submitted to its own
-   * context. If some requests are slow, another thread waits for them, so that no disk blocks the
-   * calling thread.
+   * Delivers the completions from the calling thread's own AIO context. If some requests are slow,
+   * another thread waits for them, so that no disk blocks the calling thread.
    */
   void deliverOwn(AioContext context, ContextPool from) {
     if (context.deliverAll(OWN_WAIT_NANOS, ends)) {
@@ -293,12 +293,13 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers some completions of the requests that the calling thread has submitted to one of the
-   * {@link #busy} contexts. If no completion arrives in time, another thread takes over the wait.
+   * Delivers some completions from one of the {@link #busy} contexts. The calling thread must be
+   * the thread that submitted the requests. If no completion arrives in time, another thread takes
+   * over the wait.
    *
    * @param nanos how long to wait for a completion
-   * @return what remains; unless more completions remain for the next call, the caller no longer
-   *     owns the context
+   * @return the state of the remaining completions. The caller keeps the context only if the result
+   *     is {@code MORE}
    */
   Remaining deliverSome(AioContext context, long nanos) {
     int all = context.inFlight();
@@ -351,21 +352,21 @@ public final class AioEngine implements Closeable {
 
   /**
    * A policy that decides how many completions to wait for at a time. A mirrored write produces two
-   * completions at about the same time, and with many requests in flight, several completions can
-   * be delivered for the cost of one. However, some requests in flight may be on a slow disk and
-   * may not complete for a long time. Each time a wait for several completions times out, the
-   * policy therefore delivers completions individually for a longer period.
+   * completions at about the same time. If many requests are in flight, delivering several
+   * completions together costs no more than delivering one. However, a request on a slow disk may
+   * take a long time to complete. If a wait for several completions times out, the policy delivers
+   * completions individually for a period. Each further timeout makes the period longer.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits in which completions are not coalesced, however often
-     * coalescing has timed out.
+     * The upper limit of the backoff after coalescing has timed out. The limit is a number of
+     * consecutive waits without coalescing.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
-    /** The number of coalescing waits to skip after the next timeout. */
+    /** The number of waits that will run without coalescing after the next timeout. */
     private int backoff = 1;
 
     private int waitsToSkip;
@@ -396,8 +397,8 @@ public final class AioEngine implements Closeable {
     }
 
     /**
-     * Returns the number of completions to wait for if no request can be much slower than the
-     * others.
+     * Returns the number of completions to wait for, assuming that all requests take about the same
+     * time.
      */
     static int of(int requests) {
       return requests == 2 ? 2 : Math.clamp(requests / 4, 1, 8);

@@ -15,9 +15,10 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle
  * buffers; callers limit the buffers in use by limiting their requests in flight. If a released
- * buffer exceeds the idle limit, the pool returns its memory to the system immediately and leaves
- * only the address range to the garbage collector. Code that wrongly uses a buffer freed in this
- * way reads zeroes, never another user's data.
+ * buffer would exceed the limit for idle memory, the pool returns the buffer's memory to the system
+ * immediately. The garbage collector later frees only the buffer's address range. If faulty code
+ * uses a buffer after the pool has returned the memory to the system, the code reads zeroes and
+ * never another user's data.
  *
  * <p>Threading: thread-safe.
  */
@@ -30,7 +31,7 @@ public final class AlignedBuffers {
 
   private static final int SMALLEST_SHIFT = 12;
 
-  /** The number of most recently released buffers that are checked to detect a double release. */
+  /** The number of recently released buffers that the pool checks to detect a double release. */
   private static final int DOUBLE_RELEASE_CHECK_DEPTH = 256;
 
   private static final AlignedBuffers SHARED = new AlignedBuffers(32L << 20);
@@ -85,8 +86,9 @@ public final class AlignedBuffers {
   }
 
   /**
-   * Returns a buffer from {@link #acquire} to the pool. The argument must be the original object
-   * rather than a slice or duplicate, must be released only once, and must have no I/O in flight.
+   * Gives a buffer back to the pool. The argument must be the original object from {@link
+   * #acquire}, not a slice or duplicate. The buffer must be released only once, and must have no
+   * I/O in flight.
    */
   public void release(ByteBuffer buffer) {
     int bytes = buffer.capacity();

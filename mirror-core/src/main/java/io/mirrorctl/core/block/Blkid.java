@@ -27,8 +27,8 @@ final class Blkid {
   private static final int MAX_SIGNATURES = 64;
 
   /**
-   * The suffix that is appended to the name of a partition table type, to distinguish it from a
-   * file system type with the same name.
+   * The suffix for the names of partition table types. The suffix distinguishes a partition table
+   * type from a file system type with the same name.
    */
   static final String PARTITIONS = " partition table";
 

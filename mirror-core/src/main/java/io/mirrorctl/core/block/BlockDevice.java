@@ -113,8 +113,8 @@ public interface BlockDevice extends Closeable {
   @FunctionalInterface
   interface Update {
     /**
-     * Replaces the range's current contents with its new contents. Called once, while other users
-     * of the range wait.
+     * Replaces the range's current contents with its new contents. This method is called once, and
+     * other users of the range wait until it returns.
      *
      * @param held the whole range, from position 0 to the limit; the position and limit after the
      *     call are ignored
@@ -163,9 +163,9 @@ public interface BlockDevice extends Closeable {
   void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException;
 
   /**
-   * Returns the allocation status of a range, as adjacent extents that begin at {@code offset} and
-   * cover at least one byte and at most {@code length} bytes. A device without this information
-   * reports the whole range as data.
+   * Returns which parts of a range have storage allocated. The result is a list of adjacent extents
+   * that begins at {@code offset}. Together, the extents cover at least one byte and at most {@code
+   * length} bytes. A device that cannot detect holes reports the whole range as data.
    */
   default List<Extent> extents(long offset, long length) throws IOException {
     return List.of(new Extent(length, false, false));

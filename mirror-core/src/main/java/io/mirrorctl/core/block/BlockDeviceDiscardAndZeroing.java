@@ -12,11 +12,12 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The space allocation of a block device. Punching a hole zeroes a range with a device command that
- * may unmap the range, and fails if the device has no such command. Zeroing keeps the range mapped,
- * and the kernel writes the zeroes if the device has no zeroing command. A node with a lease zeroes
- * in steps and checks the lease before each step. A discard punches a hole, because the contents of
- * a range are undefined after the device's own discard command.
+ * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the
+ * range with a device command that may unmap the range. Punching fails if the device lacks that
+ * command. Plain zeroing keeps the range mapped, and the kernel writes the zeroes if the device has
+ * no zeroing command. A node that holds a lease zeroes a range in steps, and checks the lease
+ * before each step. A discard request is executed by punching a hole, because the device's own
+ * discard command leaves the contents of the range undefined.
  */
 final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -28,8 +29,8 @@ final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   }
 
   /**
-   * Returns the allocation for a block device. The allocation uses trim if the device deallocates
-   * storage when trimming but not when zeroing.
+   * Returns the discard and zeroing operations for a block device. The operations use trim if
+   * trimming deallocates storage on the device and zeroing does not.
    */
   static ThinProvisioningOperations of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskDiscardCapabilities queue = DiskDiscardCapabilities.of(device);
@@ -42,10 +43,10 @@ final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   }
 
   /**
-   * Selects the allocation for a queue. The trim-based method takes many system calls, and
-   * overwrites any data that is not zero after the trim. A node that stalled between two calls
-   * could overwrite newer data from other nodes, so the trim-based method is used only with
-   * exclusive access to the disk.
+   * Selects the discard and zeroing operations for a device's request queue. The trim-based method
+   * needs many system calls: it trims the range and then overwrites any data that is not zero. If a
+   * node stalled between two of the calls, it could overwrite newer data from other nodes. The
+   * trim-based method is therefore used only with exclusive access to the disk.
    */
   static ThinProvisioningOperations of(
       DiskDiscardCapabilities queue, DeviceAccess access, BooleanSupplier readsZeroes) {

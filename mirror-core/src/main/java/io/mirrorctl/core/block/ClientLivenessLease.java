@@ -4,14 +4,15 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * A check of whether a client still expects its requests from one connection to be executed. A
- * request can be delayed by overlapping requests. During that delay, the client may abandon the
- * connection, resend the request through another connection, and then send newer requests.
+ * A check of whether a client still expects the server to execute the requests that it sent on one
+ * connection. Overlapping requests can delay a request. During the delay, the client may abandon
+ * the connection, resend the request through another connection, and then send newer requests.
  *
- * <p>When a thread {@linkplain #run executes} a write for a client, the array checks the lease
- * after the write has locked its range and has nothing else to wait for. After the check, newer
- * writes wait until the checked write has completed. A long range of zeroes is written and checked
- * in pieces. For asynchronous transfers, {@link Transfer#mayBegin} performs the same check.
+ * <p>When a thread {@linkplain #run executes} a write for a client, the write first locks its
+ * range. Once the write has nothing else to wait for, the array checks the lease. After the lease
+ * check, newer writes wait until the checked write has completed. A long range of zeroes is written
+ * in pieces, with a lease check for each piece. For asynchronous transfers, {@link
+ * Transfer#mayBegin} checks the lease.
  */
 public final class ClientLivenessLease {
   private static final ScopedValue<ClientLivenessLease> CURRENT = ScopedValue.newInstance();

@@ -27,7 +27,7 @@ final class DevicePathVerifier {
 
   /**
    * Whether access(2) permitted access when the file was opened. The value is false if the process
-   * opened the file through a capability, which access(2) ignores.
+   * needed a Linux capability to open the file, because access(2) ignores capabilities.
    */
   private final boolean wasPermitted;
 

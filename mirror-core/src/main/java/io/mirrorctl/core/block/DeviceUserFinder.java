@@ -24,7 +24,10 @@ final class DeviceUserFinder {
 
   private DeviceUserFinder() {}
 
-  /** Returns the error message for a file whose claim was refused because of a lock. */
+  /**
+   * Returns the error message for a file that cannot be opened for writing because another user
+   * holds a lock on it.
+   */
   static String of(FileStatus file, String name) {
     List<String> holders = FileLockHolderFinder.find(PROC, file.inode());
     if (holders.isEmpty()) {

@@ -14,14 +14,14 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The space allocation for a block device that can deallocate storage only with a discard. The
- * device reads as zeroes wherever a discard has deallocated storage. Its zeroing commands, if it
- * has any, do not deallocate storage.
+ * The discard and zeroing operations for a block device that can deallocate storage only with a
+ * discard. The device reads as zeroes wherever a discard has deallocated storage. The device's
+ * zeroing commands, if it has any, do not deallocate storage.
  *
- * <p>The device chooses which parts to deallocate. A discard is only advisory, and the device may
- * silently skip parts of the range, such as partial pool blocks or ranges that another user is
- * reading. The whole range is therefore read after a discard, and zeroes are written wherever the
- * range contains other data.
+ * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. The
+ * device may silently skip some parts, such as partial pool blocks or ranges that another user is
+ * reading. This class therefore reads the whole range after a discard, and writes zeroes over any
+ * data that is not zero.
  */
 final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
   private static final int READ_BYTES = 1 << 20;
@@ -43,7 +43,7 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
   }
 
   /**
-   * Creates an allocation.
+   * Creates the discard and zeroing operations for a device.
    *
    * @param readsZeroes returns whether the device's unallocated ranges read as zeroes, now and in
    *     the future

@@ -57,8 +57,9 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
 
   /**
    * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
-   * one command that writes all the zeroes and another that unmaps. The kernel reports which
-   * command it uses for zeroing; for NVMe it does so since Linux 6.17.
+   * two zeroing commands: one writes all the zeroes, and the other unmaps the range. The kernel
+   * reports which command it uses for zeroing. For NVMe disks, the kernel has reported the command
+   * since Linux 6.17.
    */
   private static boolean unmapsByZeroes(Path disk) throws IOException {
     ImmutableList<Path> below = entries(disk.resolve("slaves"));

@@ -42,8 +42,8 @@ final class DiskReservations {
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /**
-   * The maximum number of attempts per command. Retries are needed because a disk reports changes
-   * made by other hosts by failing one command from each host.
+   * The maximum number of attempts per command. Retries are needed because, after another host
+   * changes the reservation, the disk reports the change by failing one command from each host.
    */
   private static final int MAX_ATTEMPTS = 5;
 
@@ -73,9 +73,10 @@ final class DiskReservations {
   }
 
   /**
-   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI
-   * initiator port), which cloned hosts share. This method replaces only a key of the same node,
-   * because replacing another node's key would make that node look fenced while it can still write.
+   * Registers this host with the disk. A registration belongs to a host identity, which is the NVMe
+   * host ID or the SCSI initiator port. Cloned hosts share one identity. This method replaces an
+   * existing key only if the key belongs to the same node. If another node's key were replaced,
+   * that node would look fenced even though it could still write.
    *
    * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with
    *     another node's key

@@ -4,9 +4,10 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The operations that let a node abandon its pending requests to a disk server that only other
- * nodes can still reach. First, the node reports its {@link #lost} session. Another node then asks
- * the server to terminate ({@link #cut}) that session. The first node may then {@link #abandon} the
+ * The operations that let a node abandon its pending requests to a disk server. A node needs these
+ * operations when it can no longer reach the server but other nodes can. First, the disconnected
+ * node reports its {@link #lost} session. Second, another node asks the server to terminate ({@link
+ * #cut}) the lost session. Finally, the disconnected node may {@link #abandon} its pending
  * requests.
  *
  * <p>Threading: thread-safe.

@@ -26,10 +26,10 @@ public interface FenceableDevice extends BlockDevice {
   }
 
   /**
-   * Fences nodes of the cluster for which this device was opened. Once any request submitted after
-   * this call has reached the storage, the storage accepts no more requests from the fenced nodes.
-   * This method blocks for at most a few seconds, and may be called repeatedly and by several
-   * nodes.
+   * Fences nodes of the cluster for which this device was opened. The fence takes effect no later
+   * than the first request that is submitted after this call and reaches the storage. Once the
+   * fence is in effect, the storage accepts no more requests from the fenced nodes. This method
+   * blocks for at most a few seconds, and may be called repeatedly and by several nodes.
    *
    * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
    *     fenced, but later ones are not

@@ -274,11 +274,12 @@ public final class FileDevice implements KernelDisk {
 
   /** Returns the outcome of a transfer that did not complete fully. */
   private static Transfer.Outcome outcome(int result, Supplier<String> what) {
+    // Older kernels return EINVAL for unknown flags.
     if (result >= 0
         || Errno.EAGAIN.is(result)
         || Errno.EINTR.is(result)
         || Errno.EOPNOTSUPP.is(result)
-        || Errno.EINVAL.is(result)) { // Older kernels return EINVAL for unknown flags.
+        || Errno.EINVAL.is(result)) {
       return Transfer.Outcome.UNFINISHED;
     }
     return new Transfer.Failed(Errno.exception(result, what.get()));
@@ -322,8 +323,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the outcome of a flush. Only a flush that was not started may be retried, because the
-   * kernel reports a write error only once and the next flush would succeed.
+   * Returns the outcome of a flush. A flush may be retried only if it never started. The kernel
+   * reports a write error only once, so the retry of a failed flush would wrongly succeed.
    */
   static Transfer.Outcome outcomeOfFlush(int result, String name) {
     if (result == 0) {
@@ -431,7 +432,7 @@ public final class FileDevice implements KernelDisk {
     }
   }
 
-  /** Returns the result of {@code statx} from when the device was opened. */
+  /** Returns the file status that {@code statx} reported when the device was opened. */
   FileStatus status() {
     return file.status();
   }
@@ -507,8 +508,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the end of the current piece. Pieces end at multiples of their size, so that no
-   * allocation unit of the underlying storage is split.
+   * Returns the offset at which the current piece of a range ends. Each piece ends at a multiple of
+   * the piece size, so that no piece boundary splits an allocation unit of the underlying storage.
    */
   private static long endOfPiece(long at, long end) {
     return Math.min(end, (at / RANGE_PIECE + 1) * RANGE_PIECE);

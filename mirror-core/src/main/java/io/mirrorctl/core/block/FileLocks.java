@@ -81,9 +81,9 @@ final class FileLocks {
   }
 
   /**
-   * Acquires the turn lock, which serializes the holders of a shared claim, and waits if necessary.
-   * The lock is held for only two system calls, so a noticeable wait occurs only if a process is
-   * stopped between those calls.
+   * Acquires the lock that lets the nodes sharing a file proceed one at a time, and waits if
+   * necessary. A process holds this lock for only two system calls. The wait is therefore
+   * noticeable only if a process is stopped between the two calls.
    */
   static void takeTurn(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
@@ -106,8 +106,9 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset, within the lock region, of the byte that a cluster locks. The offset ranges
-   * from 2 to the second-to-last byte, so that there are other bytes on both sides.
+   * Returns the offset of the byte that a cluster locks. The offset is relative to the start of the
+   * lock region. The offset ranges from 2 to the second-to-last byte, so that the locked byte has
+   * other bytes on both sides.
    */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();

@@ -11,12 +11,13 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The space allocation of a regular file. Discarding a range punches a hole. Zeroing also punches a
- * hole, unless the range must stay allocated, in which case its extents are marked as unwritten.
- * Before either operation, the kernel waits for direct I/O in flight on the file. The kernel also
- * zeroes partial file system blocks at the edges of the range.
+ * The discard and zeroing operations for a regular file. Discarding a range punches a hole. Zeroing
+ * normally punches a hole too. If a zeroed range must stay allocated, its extents are marked as
+ * unwritten instead. Before it discards or zeroes a range, the kernel waits for the file's direct
+ * I/O to complete. The kernel also zeroes partial file system blocks at the edges of the range.
  *
- * <p>On a file system that is not local, holes are punched only to discard and never to zero.
+ * <p>On a non-local file system, this class punches holes to discard a range, but never to zero a
+ * range.
  */
 final class FileSpaceAllocator implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -28,7 +29,7 @@ final class FileSpaceAllocator implements ThinProvisioningOperations {
   private final boolean punches;
 
   /**
-   * Creates the allocation of an open file.
+   * Creates the space allocator for an open file.
    *
    * @param writable whether holes may be punched in the file
    */

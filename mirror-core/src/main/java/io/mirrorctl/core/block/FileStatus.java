@@ -11,8 +11,8 @@ import java.util.Optional;
  *
  * @param directMemoryAlign the required alignment of a buffer's address for direct I/O; -1 if the
  *     kernel does not report it, or 0 if the file does not support direct I/O
- * @param directOffsetAlign the required alignment of offsets and lengths, with the same special
- *     values
+ * @param directOffsetAlign the required alignment of offsets and lengths; -1 and 0 mean the same as
+ *     for {@code directMemoryAlign}
  */
 record FileStatus(
     int mode,

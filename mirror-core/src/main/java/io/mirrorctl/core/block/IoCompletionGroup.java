@@ -5,8 +5,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A group of transfer completions that one thread delivers together. Work that the completions have
- * in common, such as sending replies, is deferred and done once after the last completion.
+ * A group of I/O completions that one thread delivers together. Some work, such as sending replies,
+ * is common to all completions in a group. The common work is deferred and runs once, after the
+ * last completion.
  */
 public final class IoCompletionGroup {
   private static final System.Logger LOG = System.getLogger(IoCompletionGroup.class.getName());
@@ -57,9 +58,9 @@ public final class IoCompletionGroup {
   }
 
   /**
-   * Runs a task after the last completion of the current burst has been delivered. The task runs
-   * only once, even if it is registered several times. Outside a burst, the task runs immediately.
-   * The task must neither block nor throw.
+   * Runs a task after the last completion in the current group has been delivered. The task runs
+   * only once, even if it is registered several times. If the calling thread is not delivering a
+   * group, the task runs immediately. The task must neither block nor throw.
    */
   public static void afterwards(Runnable task) {
     IoCompletionGroup burst = OF_THREAD.get();

@@ -1,23 +1,25 @@
 package io.mirrorctl.core.block;
 
 /**
- * A node's permission to perform member I/O, which expires unless it is renewed in time
- * (docs/protocols/membership.md, The lease).
+ * A node's permission to read and write the member disks. The permission expires unless the node
+ * renews it in time (docs/protocols/membership.md, The lease).
  *
  * <p>Threading: thread-safe, and lock-free while the lease is valid.
  */
 public interface IoLease {
 
   /**
-   * Waits uninterruptibly until I/O may be submitted or its result may be used.
+   * Waits uninterruptibly until the lease allows this node to submit I/O or to use the result of
+   * I/O.
    *
    * @throws DeviceException of kind {@link IoFailure#CLOSED} if the lease has ended permanently
    */
   void await() throws DeviceException;
 
   /**
-   * Waits like {@link #await} before a request is submitted, and counts the request until {@link
-   * #returned} is called, so that another thread can wait until no request is in flight.
+   * Waits like {@link #await}; call this method before submitting a request. The request counts as
+   * in flight until {@link #returned} is called. The count lets another thread wait until no
+   * request is in flight.
    */
   default void submit() throws DeviceException {
     await();
@@ -38,10 +40,10 @@ public interface IoLease {
   default void returned() {}
 
   /**
-   * Records that the given number of requests are being abandoned, because their disk is
-   * unresponsive or has been failed on all nodes. The caller then calls {@link #returned} for each
-   * abandoned request, although the request has not completed. If an abandoned request completes
-   * later, the caller calls {@link #abandonedReturned}.
+   * Records that the caller is abandoning the given number of requests. Requests are abandoned when
+   * their disk is unresponsive or all nodes have marked it as failed. After this call, the caller
+   * calls {@link #returned} for each abandoned request, although the request has not completed. If
+   * an abandoned request completes later, the caller calls {@link #abandonedReturned}.
    */
   default void abandoned(int requests) {}
 
@@ -49,8 +51,8 @@ public interface IoLease {
   default void abandonedReturned() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. Such a write may have
-   * reached the disk after the other nodes assumed that this node had stopped writing.
+   * Reports a write that completed after the lease had ended permanently. The late write may have
+   * reached the disk when the other nodes already considered this node stopped.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -4,18 +4,18 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * A write to a member by a cluster node, which may consist of several steps, such as system calls
- * or messages to a server. A node can stall between two steps while its lease expires, and its next
- * step would then overwrite data that other nodes have written since. A device therefore checks the
- * lease before each step that modifies data.
+ * A write that a cluster node sends to a member disk. The write may consist of several steps, such
+ * as system calls or messages to a server. A node can stall between two steps for so long that its
+ * lease expires. The stalled node's next step could overwrite newer data from other nodes. A device
+ * therefore checks the lease before each step that modifies data.
  *
  * <p>Threading: the thread that runs the write obtains this object from {@link #current}. Any
  * thread may perform a step.
  */
 public final class LeaseCheckedWrite {
   /**
-   * The maximum number of bytes that one step modifies. The limit applies to steps that take as
-   * long as writing their whole range.
+   * The maximum number of bytes that one step modifies. The limit applies to operations, such as
+   * zeroing, that can be as slow as writing the whole range.
    */
   static final int STEP = 1 << 20;
 
@@ -85,7 +85,10 @@ public final class LeaseCheckedWrite {
     return false;
   }
 
-  /** Throws an exception if the calling thread is running a write whose lease is not valid. */
+  /**
+   * Throws an exception if the calling thread is running a lease-checked write and the lease is not
+   * valid.
+   */
   static void check() throws DeviceException {
     if (CURRENT.isBound() && !CURRENT.get().mayContinue()) {
       throw new DeviceException(IoFailure.CLOSED, "the node's lease is not valid");

@@ -11,11 +11,11 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 
 /**
- * A wrapper that enforces a cluster node's lease on a member. No request is submitted, and no
- * result is used, while the lease is not valid (invariant I4). Every request, for data or metadata,
- * checks the lease when it is submitted and again when it completes. A write that consists of
- * several steps checks before each step (see {@link LeaseCheckedWrite}), and restarts if the lease
- * becomes valid again.
+ * A wrapper that enforces a cluster node's lease on a member disk. When the lease is not valid, the
+ * wrapper submits no request and uses no result (invariant I4). The wrapper checks the lease when
+ * it submits a request and again when the request completes. Both data and metadata requests are
+ * checked. A multi-step write checks the lease before each step (see {@link LeaseCheckedWrite}). If
+ * the lease lapses during a write and becomes valid again, the write restarts.
  *
  * <p>Failure: once the lease has ended permanently, requests fail with kind {@link
  * IoFailure#CLOSED} regardless of their outcome.
@@ -51,7 +51,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   /**
    * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
-   * A thread that waits for this node's I/O to complete no longer waits for the abandoned requests.
+   * Threads that wait for this node's I/O to complete will ignore the abandoned requests.
    */
   public void leaveBehind() {
     requests.abandon();
@@ -290,7 +290,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
       return inFlight > 0;
     }
 
-    /** Stops the lease from counting the requests that are currently in flight. */
+    /** Removes the current in-flight requests from the lease's request count. */
     void abandon() {
       int left;
       synchronized (this) {

@@ -128,8 +128,8 @@ final class Libc {
   }
 
   /**
-   * Runs a call, and retries it after EINTR. Calls on the request path use their own loop instead,
-   * to avoid allocation.
+   * Runs a call, and retries it after EINTR. Calls on the I/O path have their own retry loops, so
+   * that they allocate no objects.
    */
   private static int retrying(String name, Call call) {
     try {
@@ -335,8 +335,9 @@ final class Libc {
   }
 
   /**
-   * Releases to the operating system the pages that are entirely within the given memory. The pages
-   * stay mapped and read as zeroes. I/O that is still in flight keeps its original pages.
+   * Returns memory pages to the operating system. Only pages that lie entirely within the given
+   * memory are released. The released pages stay mapped and read as zeroes. I/O that is still in
+   * flight keeps its original pages.
    */
   static int discardMemory(MemorySegment memory) {
     // Round to whole pages, because the kernel would otherwise also discard the rest of the last

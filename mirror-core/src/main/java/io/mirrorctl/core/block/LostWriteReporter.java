@@ -6,16 +6,16 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * A tracker that reports lost writes to one user of a device. Each event that {@link
- * BlockDevice#losses} counts is reported to that user exactly once. Every user needs its own
- * report, because the lost writes may belong to any of the device's users.
+ * A tracker that reports lost writes to one user of a device. {@link BlockDevice#losses} counts
+ * write-loss events, and the tracker reports each event to its user exactly once. Every user needs
+ * its own report, because the lost writes may belong to any of the device's users.
  *
  * <p>Threading: thread-safe.
  */
 public final class LostWriteReporter {
   /**
-   * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated kind for
-   * this.
+   * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated failure kind
+   * for lost writes.
    */
   private static final Set<IoFailure> LOSSES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
@@ -49,8 +49,9 @@ public final class LostWriteReporter {
   /**
    * Makes the user's earlier writes durable.
    *
-   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of those writes may have been lost. Every
-   * flush that started before the lost writes were first reported also fails with that kind.
+   * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier
+   * writes may have been lost. All other flushes that started before the first report of a loss
+   * fail with {@code VOLATILE_LOSS} too.
    */
   public void flush() throws IOException {
     long before = reportedLosses.get();

@@ -13,9 +13,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The NVMe reservation operations that list the registered keys and remove a key. These operations
- * are sent as passthrough commands, because Linux does not provide them before versions 6.19 and
- * 7.3.
+ * Two NVMe reservation operations: listing the registered keys, and removing a key. This class
+ * sends both as passthrough commands, because Linux does not provide these operations before
+ * versions 6.19 and 7.3.
  */
 final class NvmeReservationKeys {
   static final long ID = 0x4e40;

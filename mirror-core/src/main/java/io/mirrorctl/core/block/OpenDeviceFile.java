@@ -89,8 +89,8 @@ record OpenDeviceFile(
   }
 
   /**
-   * Opens a disk exclusively, and retries briefly if the disk is busy. Retries are needed because
-   * the kernel releases a disk slightly after a process that used Linux AIO has closed it.
+   * Opens a disk exclusively, and retries briefly if the disk is busy. Retries are needed because a
+   * disk can stay busy for a moment after it is closed, if the closing process used Linux AIO.
    *
    * @param pause waits between two attempts
    */
@@ -238,10 +238,10 @@ record OpenDeviceFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted, by briefly opening it exclusively. A node cannot keep
-   * a shared disk open exclusively, so the check runs only once, after the node has locked the
-   * disk. The nodes of one cluster run the check one at a time, because they would otherwise
-   * mistake each other's exclusive open for a mount.
+   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
+   * node cannot keep a shared disk open exclusively, so the check runs only once, after the node
+   * has locked the disk. The nodes of one cluster run the check one at a time, because they would
+   * otherwise mistake each other's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;
@@ -273,14 +273,14 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems whose guarantees are known to hold, identified by their statfs(2) magic
-   * numbers.
+   * The file systems that are known to keep their guarantees. Each file system is identified by its
+   * statfs(2) magic number.
    *
    * <p>Other file systems, including FUSE and network file systems, pass requests to a server that
    * may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint
-   * and keeps the data, and FUSE passes a durable write on as a flag that a server may ignore. On
-   * such file systems, zeroes are written explicitly, flushes are separate calls, and every range
-   * is reported as allocated.
+   * and keeps the data. FUSE also marks a durable write only with a flag, which a server may
+   * ignore. On file systems that are not known to be reliable, zeroes are written explicitly,
+   * flushes are separate calls, and every range is reported as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),
@@ -315,8 +315,9 @@ record OpenDeviceFile(
     }
 
     /**
-     * Returns whether only this host's kernel serves the file. If so, holes read as zeroes and can
-     * be distinguished from data, and a flush covers the writes of all users.
+     * Returns whether the file is local, which means that only this host's kernel serves it. In a
+     * local file, holes read as zeroes and can be distinguished from data, and a flush covers the
+     * writes of all users.
      */
     boolean isLocal() {
       return this != OTHER;

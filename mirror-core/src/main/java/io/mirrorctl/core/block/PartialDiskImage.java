@@ -6,9 +6,9 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 
 /**
- * A sparse in-memory image of a disk, which contains selected parts at their original offsets and
- * reads as zeroes elsewhere. The image lets the host's libblkid probe disks that are not local
- * files, and limits the data that libblkid sees.
+ * A sparse in-memory image of a disk. The image contains selected parts of the disk at their
+ * original offsets, and all other ranges read as zeroes. With this image, the host's libblkid can
+ * probe a disk that is not a local file. The image also limits the data that libblkid sees.
  *
  * <p>Threading: confined to one thread.
  */

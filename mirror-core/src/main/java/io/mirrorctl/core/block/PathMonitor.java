@@ -29,7 +29,8 @@ public final class PathMonitor {
 
   /**
    * Checks the disk, unless a check is in progress. A fault counts only when two consecutive checks
-   * find it, because udev briefly removes links. A check that fails changes nothing.
+   * find it, because udev briefly removes links. If the check itself cannot be completed, the
+   * cached result stays unchanged.
    *
    * @return whether {@link #fault} has changed
    */
@@ -54,7 +55,7 @@ public final class PathMonitor {
   }
 
   /**
-   * Returns why the disk could not be opened again after a restart, or empty if no such fault is
+   * Returns the reason why reopening the disk after a restart would fail, or empty if no problem is
    * known.
    */
   public Optional<String> fault() {

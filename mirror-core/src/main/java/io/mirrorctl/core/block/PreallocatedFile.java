@@ -11,12 +11,13 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 
 /**
- * A small file that can be replaced atomically while its file system is full.
+ * A small file that can be replaced atomically even when its file system is full.
  *
- * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
- * version becomes the next spare. No block is freed and allocated again, so a process that keeps
- * filling the file system cannot take the space. A copy-on-write file system does not overwrite
- * blocks in place, so there the spare file only reserves space that can be freed.
+ * <p>Each new version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
+ * version becomes the new spare file. A replacement never frees and reallocates a block, so another
+ * process cannot take the space by filling the file system. A copy-on-write file system does not
+ * overwrite blocks in place. On a copy-on-write file system, the spare file only reserves space
+ * that can be freed.
  *
  * <p>Threading: one thread at a time.
  */
@@ -76,8 +77,8 @@ public final class PreallocatedFile {
   }
 
   /**
-   * Creates a hard link to the current version, so that its blocks can become the next spare.
-   * Returns false if the file does not exist or cannot be reused.
+   * Creates a hard link to the current version of the file, so that the next replacement can reuse
+   * its blocks. Returns false if the file does not exist or cannot be reused.
    */
   private boolean keepPrevious() {
     try {

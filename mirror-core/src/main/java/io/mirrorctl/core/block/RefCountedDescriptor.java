@@ -25,7 +25,10 @@ class RefCountedDescriptor {
   /** A latch that opens once a close has been requested and no call is in flight. */
   private final CountDownLatch unused = new CountDownLatch(1);
 
-  /** Whether the closing thread has stopped waiting, so that the last call must close the file. */
+  /**
+   * Whether the thread in {@code close} has stopped waiting. If it has, the last system call in
+   * flight must close the file.
+   */
   private volatile boolean left;
 
   @GuardedBy("this")

@@ -24,8 +24,8 @@ import java.util.stream.Collectors;
  *
  * <p>A node is registered for as long as it has the disk open. The node reserves the disk just
  * before its first write, so other users of the disk are unaffected until then. Before its first
- * write, the node must check that it is still a member of its cluster, because a stalled node may
- * register after the other nodes have already fenced it.
+ * write, the node must check that it is still a member of its cluster. The membership check is
+ * needed because a stalled node may register after the other nodes have already fenced it.
  *
  * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
  * fenced node may still be running. The last node stays registered to keep the reservation in
@@ -37,11 +37,13 @@ import java.util.stream.Collectors;
  * <p>This class does not protect against the following cases:
  *
  * <ul>
- *   <li>A node dies while fencing another node, and the requests of the fenced node stay in the
- *       disk for longer than a session timeout.
- *   <li>An NVMe disk continues a command that it was asked to abort, which the standard allows.
- *   <li>An operator removes keys while nodes use the disk.
- *   <li>A cloned host registers after its twin was fenced, or under the same node name.
+ *   <li>A node dies in the middle of fencing another node, and the fenced node's requests stay in
+ *       the disk for longer than a session timeout.
+ *   <li>An NVMe disk keeps executing a command after an abort request; the standard allows this
+ *       behavior.
+ *   <li>An operator removes keys from a disk that nodes are using.
+ *   <li>A clone of a host registers after the original host was fenced, or registers under the same
+ *       node name.
  * </ul>
  *
  * <p>Threading: thread-safe.
@@ -113,8 +115,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Rejects any device that is not a whole, directly attached disk. A reservation applies to the
-   * whole disk, and to the path through which the reservation was made.
+   * Rejects any device that is not a whole, directly attached disk. A reservation always covers the
+   * whole disk. A reservation is also tied to the I/O path that was used to create it.
    */
   private static void checkWhole(Path path) throws DeviceException {
     FileStatus file = FileStatus.of(path);
@@ -189,8 +191,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Unregisters this node after its last request has completed, so that no other node has to fence
-   * this node on the disk.
+   * Unregisters this node when its last request has completed. The other nodes therefore do not
+   * have to fence this node on the disk.
    */
   private void leave(DiskCalls calls) {
     try {
@@ -207,9 +209,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Tries to unregister this node, and returns false if the attempt must be repeated. After a node
-   * has been fenced, at least one node whose key records the fencing must stay registered. Nodes
-   * with such keys therefore unregister one at a time.
+   * Tries to unregister this node, and returns false if the attempt must be repeated. A key's
+   * {@code guards} flag records that some node has been fenced. At least one key with the {@code
+   * guards} flag must stay registered, so nodes whose keys have the flag unregister one at a time.
    */
   private boolean tryLeave(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
@@ -281,8 +283,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   /**
    * Performs one step of fencing, and returns whether the victims can no longer write and have no
    * requests in flight. A victim may still have requests in flight after another node has removed
-   * the victim's key. The fencing node keeps its own key marked as busy until those requests have
-   * ended.
+   * the victim's key. The node that performs a fence keeps the {@code busy} flag set in its own key
+   * until the victim's requests have ended.
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
@@ -313,8 +315,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Reads the registered keys, and refreshes the cached key of this node. A command whose response
-   * was lost may have changed this node's key.
+   * Reads the registered keys, and refreshes the cached key of this node. The refresh is needed
+   * because a command may have changed this node's key even though the response was lost.
    */
   private List<ReservationKey> refreshKeys() throws DeviceException {
     List<ReservationKey> keys = clusterKeys(reservations);
@@ -359,7 +361,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
     }
   }
 
-  /** Fences any pending dead nodes. Called before every request. */
+  /**
+   * Fences the dead nodes that are still waiting to be fenced. This method is called before every
+   * request.
+   */
   private void applyPendingFences() throws IOException {
     if (owed.any()) {
       preemptAll(owed.pending());

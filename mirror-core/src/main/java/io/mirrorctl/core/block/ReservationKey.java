@@ -81,7 +81,8 @@ public record ReservationKey(
   }
 
   /**
-   * Returns whether this key belongs to one of the given incarnations or an earlier one.
+   * Returns whether this key belongs to one of the given nodes, in the given incarnation or an
+   * earlier one.
    *
    * @param last a map from node number to the last incarnation that matches
    */

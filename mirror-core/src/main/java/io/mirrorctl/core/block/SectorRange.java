@@ -60,8 +60,8 @@ public record SectorRange(long start, long end) {
   }
 
   /**
-   * Returns the sectors that are in both ranges. If there are none, returns an empty range at the
-   * larger start.
+   * Returns the sectors that are in both ranges. If the ranges do not overlap, the result is an
+   * empty range at the higher of the two start sectors.
    */
   public SectorRange intersection(SectorRange other) {
     long from = Math.max(start, other.start);

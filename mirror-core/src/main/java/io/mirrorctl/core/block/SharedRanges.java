@@ -1,9 +1,10 @@
 package io.mirrorctl.core.block;
 
 /**
- * The ranges of a device in which several nodes serialize their requests. The node that owns a
- * range executes requests in that range immediately. Any other node has to wait for a transfer of
- * ownership, which takes longer than a small request.
+ * The ranges of a device that several nodes share. The nodes serialize their requests within each
+ * range. The node that owns a range executes requests in that range immediately. A node that does
+ * not own the range has to wait for a transfer of ownership, which takes longer than a small
+ * request.
  *
  * <p>The methods of this interface return only hints and grant no ownership, so a later request may
  * still have to wait.
@@ -12,7 +13,7 @@ package io.mirrorctl.core.block;
  */
 public interface SharedRanges {
 
-  /** The ranges of a device whose requests are not serialized with those of other nodes. */
+  /** The instance for a device that does not serialize its requests with other nodes. */
   SharedRanges NONE =
       new SharedRanges() {
         @Override
@@ -29,7 +30,7 @@ public interface SharedRanges {
         public void takeNext(long offset, long length) {}
       };
 
-  /** The decision on a request that another node forwards to this node. */
+  /** This node's decision about a request that another node has forwarded. */
   enum Visit {
     /** This node does not own the ranges. */
     REFUSED,
@@ -43,22 +44,23 @@ public interface SharedRanges {
 
   /**
    * Decides whether to serve a request that another node has forwarded to this node. If this node
-   * owns the ranges, the request is started next.
+   * owns the ranges, the request is started right after this call.
    */
   Visit visit(long offset, long length, boolean writes);
 
   /**
-   * Makes the next request on this node acquire the ranges, after another node has replied with
-   * {@link Visit#LAST}.
+   * Makes this node acquire the ranges with its next request. Call this method when another node
+   * has replied with {@link Visit#LAST}.
    */
   void takeNext(long offset, long length);
 
   /**
    * Records that another node has executed a write on behalf of this node, and that the write is
-   * not yet durable. The device's next flush covers that write as if it were the device's own.
+   * not yet durable. The device's next flush covers the forwarded write like a local write.
    *
    * @return false if the device has been out of use since {@link BlockDevice#ranges} returned this
-   *     object. A flush then cannot cover the write, which must be repeated on this node
+   *     object. If the result is false, a flush cannot cover the write, so this node must repeat
+   *     the write
    */
   default boolean adoptWrite() {
     return true;

@@ -28,8 +28,8 @@ public final class SizeLimitedFileIo {
   /**
    * Reads all bytes of a file.
    *
-   * @throws IOException if the file cannot be read, or is larger than {@link #MAX_BYTES}, in which
-   *     case the message does not name the file
+   * @throws IOException if the file cannot be read or is larger than {@link #MAX_BYTES}; the
+   *     message for an oversized file does not name the file
    */
   public static byte[] read(Path file) throws IOException {
     try (InputStream in = Files.newInputStream(file)) {
@@ -52,8 +52,8 @@ public final class SizeLimitedFileIo {
   }
 
   /**
-   * Returns a single-line text without the byte order mark and trailing line breaks that editors
-   * add.
+   * Returns one line of text with any byte order mark and trailing line breaks removed. Editors
+   * often add these characters.
    */
   public static String onlyLine(String text) {
     String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
@@ -62,8 +62,8 @@ public final class SizeLimitedFileIo {
 
   /**
    * Atomically replaces or creates a file. The file always has either its old or its new content,
-   * and the new content is durable when this method returns. The temporary file has the same name
-   * with {@code .new} appended.
+   * and the new content is durable when this method returns. This method uses a temporary file,
+   * whose name is the file's name plus {@code .new}.
    */
   public static void replace(Path file, byte[] content) throws IOException {
     Path fresh = file.resolveSibling(file.getFileName() + ".new");

@@ -11,8 +11,8 @@ import java.lang.invoke.MethodHandle;
 import java.lang.invoke.VarHandle;
 
 /**
- * A helper for the system calls that the C library does not wrap: those of Linux AIO, on x86_64 and
- * aarch64.
+ * A helper that makes the Linux AIO system calls on x86_64 and aarch64. The C library has no
+ * wrappers for these calls.
  *
  * <p>Threading: an instance is used by one thread at a time, because it holds the memory for errno.
  */

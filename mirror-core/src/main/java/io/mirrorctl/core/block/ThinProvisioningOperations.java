@@ -5,9 +5,9 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The operations that query and change which parts of a device's underlying storage are allocated.
- * Files and block devices implement them differently. Results follow the conventions of {@link
- * Libc}, and EOPNOTSUPP means that the range can only be zeroed by writing.
+ * The operations that query and change how a device's storage space is allocated. Files and block
+ * devices implement these operations differently. Results follow the conventions of {@link Libc}.
+ * EOPNOTSUPP means that the only way to zero the range is to write zeroes.
  */
 interface ThinProvisioningOperations {
 

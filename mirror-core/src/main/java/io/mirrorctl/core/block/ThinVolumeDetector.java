@@ -7,9 +7,9 @@ import java.util.Set;
 import java.util.function.Function;
 
 /**
- * A detector for volumes that are allocated from a device-mapper thin pool (dm-thin) that zeroes
- * new blocks. In such a volume, unallocated ranges read as zeroes, and so do the unwritten parts of
- * blocks that are allocated later.
+ * A detector for device-mapper thin volumes (dm-thin) whose pool zeroes new blocks. If the pool
+ * zeroes new blocks, the unallocated ranges of a volume read as zeroes. When the pool allocates a
+ * block later, the unwritten parts of that block also read as zeroes.
  */
 final class ThinVolumeDetector {
   /** Pool features that do not affect zeroing. */
@@ -17,8 +17,8 @@ final class ThinVolumeDetector {
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
   /**
-   * The index of a pool's first feature argument, after its two disks, its block size and its low
-   * water mark.
+   * The index of the first feature argument in a thin pool's device-mapper table. The feature
+   * arguments follow the two disks, the block size and the low water mark.
    */
   private static final int FEATURES = 5;
 

@@ -7,8 +7,9 @@ import java.util.function.Consumer;
  * An asynchronous read, write or flush that is started as part of a batch; see {@link
  * BlockDevice#start}.
  *
- * <p>The device owns the buffer from the start of the transfer until {@link #ended} is called,
- * regardless of what happens to the connection, the array or the thread in between.
+ * <p>The device owns the buffer from the start of the transfer until {@link #ended} is called. The
+ * device keeps the buffer for that whole time, whatever happens to the connection, the array or the
+ * thread.
  */
 public abstract class Transfer {
   private final boolean write;
@@ -142,9 +143,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Returns whether the transfer may start. This method is called after all waiting is over,
-   * immediately before the transfer starts. If this method returns false, the transfer has no
-   * effect; it either is not started or ends with {@link Outcome#UNFINISHED}.
+   * Returns whether the transfer may start. This method is called immediately before the transfer
+   * starts, when the transfer has nothing left to wait for. If this method returns false, the
+   * transfer has no effect; it either is not started or ends with {@link Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {
     return true;

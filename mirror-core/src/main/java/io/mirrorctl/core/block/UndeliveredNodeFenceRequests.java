@@ -5,8 +5,8 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The fence requests that have not been delivered to a disk yet. Pending fence requests are
- * delivered before the disk receives any other request. Nodes are given as a map from node number
- * to the last incarnation to fence.
+ * delivered before the disk receives any other request. The methods identify nodes with a map: each
+ * key is a node number, and its value is the last incarnation of that node to fence.
  *
  * <p>Threading: thread-safe.
  */
@@ -19,7 +19,8 @@ public final class UndeliveredNodeFenceRequests {
   }
 
   /**
-   * Adds only the nodes that the disk has not already fenced, and returns whether there were any.
+   * Adds a fence request for each given node that the disk has not fenced yet. Returns whether any
+   * given node still needs fencing.
    */
   public boolean addNew(Map<Integer, Long> victims) {
     boolean any = false;

@@ -1,8 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * An exception indicating that a write did not finish, and that another node will rewrite the data
- * during its takeover of this node. The range must not be written before the takeover.
+ * An exception that reports an unfinished write. Another node will rewrite the data when it takes
+ * over from this node. The range of the unfinished write must not be written before that takeover.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;

@@ -7,10 +7,10 @@ import java.util.Optional;
  * A device that is accessed through a connection, and that may lose acknowledged writes when its
  * server restarts.
  *
- * <p>If the connection is lost while writes are unflushed, every request fails with {@link
- * IoFailure#VOLATILE_LOSS}, even after reconnecting. Requests keep failing until the user calls
- * {@link #acknowledgeLoss} to confirm that it no longer trusts the data written since the last
- * flush.
+ * <p>If the connection is lost before all writes have been flushed, every request fails with {@link
+ * IoFailure#VOLATILE_LOSS}, even after the device reconnects. Requests keep failing until the
+ * caller invokes {@link #acknowledgeLoss}. By acknowledging the loss, the caller confirms that it
+ * no longer trusts the data that was written since the last flush.
  */
 public interface VolatileCacheDevice extends BlockDevice {
 
@@ -23,31 +23,31 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Returns whether a write may still take effect although its request has ended. The server may
-   * yet execute a write that was in flight when the connection was lost. Does not block.
+   * Returns whether a write may still take effect although its request has ended. If a write was in
+   * flight when the connection was lost, the server may still execute that write. Does not block.
    */
   default boolean isInDoubt() {
     return false;
   }
 
   /**
-   * Returns whether the device uses a connection that this host can lose while other hosts still
-   * reach the device.
+   * Returns whether the device is accessed through a connection. This host can lose its connection
+   * even though other hosts can still reach the device.
    */
   default boolean isRemote() {
     return false;
   }
 
   /**
-   * Notifies the device that other nodes may be waiting for its requests. If the device is
-   * currently disconnected, its requests lose the extra retry time that they get when an outage is
-   * detected early. Does not block.
+   * Notifies the device that other nodes may be waiting for the device's requests. Requests
+   * normally get extra retry time when an outage is detected early. If the device is currently
+   * disconnected, this method cancels the extra retry time. Does not block.
    */
   default void cancelRetryExtension() {}
 
   /**
-   * Returns the session operations, if the server is a disk server that knows this client as a
-   * node.
+   * Returns the operations for session recovery. These operations are available only if the server
+   * is a disk server and has identified this client as a node.
    */
   default Optional<DiskServerSessionRecovery> sessions() {
     return Optional.empty();
@@ -71,15 +71,15 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Sets the check that each later connection must pass before it serves requests. Requests wait
-   * for an admitted connection just as they wait for any connection. The current connection is not
-   * checked.
+   * Sets a check that each future connection must pass before it serves requests. Requests wait for
+   * a connection to pass the check in the same way as they wait for a reconnect. The current
+   * connection is not checked.
    */
   default void setAdmission(Admission admission) {}
 
   /**
-   * Confirms that the user knows that unflushed writes may have been lost, so that requests are
-   * served again.
+   * Acknowledges that unflushed writes may have been lost. After this call, the device serves
+   * requests again.
    */
   void acknowledgeLoss();
 

@@ -8,9 +8,9 @@ import java.util.Arrays;
 import java.util.zip.CRC32C;
 
 /**
- * The checksums of a run of adjacent blocks of an array. A block's value is its CRC-32C, or 1 if
- * the CRC is 0. Blocks are numbered from the start of the array, and blocks outside the run have no
- * value.
+ * The checksums of a run of adjacent blocks of an array. A block's checksum value is its CRC-32C,
+ * or 1 if the CRC is 0. Blocks are numbered from the start of the array. An instance has no value
+ * for blocks outside its run.
  *
  * <p>Threading: one thread at a time.
  */
@@ -37,8 +37,8 @@ public final class BlockChecksums {
   }
 
   /**
-   * Computes the checksums of the blocks that the data touches. A partly covered block gets no
-   * value.
+   * Computes the checksums of the blocks that the data overlaps. A block gets no checksum if the
+   * data covers only part of it.
    *
    * @param offset the data's byte offset in the array
    * @param data the data from the buffer's position to its limit; the position is not changed
@@ -55,8 +55,8 @@ public final class BlockChecksums {
   }
 
   /**
-   * Returns the checksums of a range that contains only zeroes. A partly covered block gets no
-   * value.
+   * Returns the checksums of a range that contains only zeroes. A block gets no checksum if the
+   * range covers only part of it.
    */
   public static BlockChecksums ofZeroes(SectorRange range) {
     BlockChecksums all = none(range);
@@ -129,8 +129,8 @@ public final class BlockChecksums {
   }
 
   /**
-   * Returns whether any whole block of the data differs from its value in this instance; see {@link
-   * #of}.
+   * Returns whether the checksum of any whole block in the data differs from the checksum in this
+   * instance; see {@link #of}.
    */
   public boolean contradicts(long offset, ByteBuffer data) {
     return !isEmpty() && contradicts(of(offset, data));

@@ -22,37 +22,41 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The in-memory checksum state of an array on this node. Checksums are stored on the members in
- * pages, and a page that is out of date there is <em>marked</em>. The table holds these marks, the
- * changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A page is in
- * one of three states:
+ * The in-memory checksum state of an array on this node. The members store checksums in pages. A
+ * page is <em>marked</em> if its stored version is out of date. The table holds the out-of-date
+ * marks, the changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A
+ * page is in one of three states:
  *
  * <ul>
  *   <li>Unmarked: the stored page is valid.
- *   <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> (a
- *       checksum that is not stored yet) or are <em>stale</em> (written without a known checksum).
- *       The page is <em>pending</em> while it has changes to store.
- *   <li>Marked and <em>unknown</em>: only the page's notes are valid.
+ *   <li>Marked and known: the stored page is valid except for two kinds of blocks. A block has a
+ *       <em>note</em> if its new checksum is in memory but not stored yet. A block is
+ *       <em>stale</em> if it was written without a known checksum. A page is <em>pending</em> as
+ *       long as it has changes to store.
+ *   <li>Marked and <em>unknown</em>: the stored page is not valid, and only the checksums in memory
+ *       (the notes) are valid.
  * </ul>
  *
- * <p><em>Filling</em> computes the checksums of stale blocks and unknown pages from the data.
+ * <p><em>Filling</em> means computing missing checksums from the data, for stale blocks and unknown
+ * pages.
  *
- * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory
- * budget, beyond which pages become unknown. Unknown pages leave more blocks without a checksum,
- * but never yield an incorrect checksum.
+ * <p>Contract: only {@link #stored} removes a page's out-of-date mark. The unstored checksums and
+ * the cache each have a memory budget. When a budget is exceeded, pages enter the <em>unknown</em>
+ * state. A page in the <em>unknown</em> state leaves more blocks without a checksum, but never
+ * yields an incorrect checksum.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /**
-   * The maximum distance between stale blocks that are fetched with a single read to compute their
-   * checksums.
+   * The maximum gap, in blocks, that a single read may span when it fetches blocks to compute their
+   * missing checksums.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of budget bytes per entry of {@link #gaps}. This ratio limits the map to a sixteenth
-   * of the memory budget.
+   * The divisor that limits the size of {@link #gaps}: the map may have one entry for this many
+   * bytes of the memory budget. This ratio limits the map to a sixteenth of the memory budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -64,7 +68,8 @@ public final class ChecksumTable {
   private final BitSet unknown = new BitSet();
 
   /**
-   * The pages that have checksums left to compute, because they are unknown or have stale blocks.
+   * The pages that have checksums left to compute. Either the whole stored page is invalid, or some
+   * of its blocks were written without a known checksum.
    */
   private final BitSet unfilled = new BitSet();
 
@@ -78,8 +83,8 @@ public final class ChecksumTable {
   private final BitSet overdue = new BitSet();
 
   /**
-   * The number of blocks without a checksum (gaps) in each stored page that is known to have such
-   * blocks.
+   * The number of blocks without a checksum (gaps) in each stored page. The map contains only pages
+   * that are known to have gaps.
    */
   private final Map<Integer, Integer> gaps = new HashMap<>();
 
@@ -90,8 +95,8 @@ public final class ChecksumTable {
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The blocks of the stored page marks that have changed since {@link #takeMarks} last returned
-   * them.
+   * The changed blocks of the on-disk bitmap that marks checksum pages as out of date. A block is
+   * in this set if it has changed since {@link #takeMarks} last returned it.
    */
   private final BitSet changed = new BitSet();
 
@@ -100,9 +105,9 @@ public final class ChecksumTable {
   private long noteBytes;
 
   /**
-   * Creates a table in which no page is marked.
+   * Creates a table in which no page is marked as out of date.
    *
-   * @param budgetBytes the memory for notes and stale blocks
+   * @param budgetBytes the memory for checksum changes that are not stored yet
    * @param cacheBytes the memory for cached pages
    */
   public ChecksumTable(ChecksumArea area, long budgetBytes, long cacheBytes) {
@@ -167,7 +172,10 @@ public final class ChecksumTable {
     }
   }
 
-  /** Returns whether this node may have written the block since it stored the block's page. */
+  /**
+   * Returns whether this node may have written the block after the node last stored the block's
+   * checksum page.
+   */
   public synchronized boolean isWritten(long block) {
     int page = area.pageOf(block);
     int index = (int) (block % area.valuesPerPage());
@@ -241,8 +249,8 @@ public final class ChecksumTable {
   /**
    * Schedules a valid page to be stored again, because a member's copy of the page is damaged.
    *
-   * @param whenFilling whether pages are stored only after their checksums are computed, in which
-   *     case this page is queued for that computation too
+   * @param whenFilling true if pages are stored only after their missing checksums have been
+   *     computed; if true, this page is also queued for checksum computation
    */
   public synchronized void rewrite(int page, boolean whenFilling) {
     if (!marked.get(page)) {
@@ -278,14 +286,16 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the checksum pages of the given range as unknown, so that their checksums are computed
-   * again.
+   * Marks the stored checksum pages of the given range as invalid (unknown), so that their
+   * checksums are computed again.
    */
   public synchronized void forget(SectorRange range) {
     forget(area.firstPage(range), area.endPage(range));
   }
 
-  /** Marks the given pages as unknown, so that their checksums are computed again. */
+  /**
+   * Marks the given stored pages as invalid (unknown), so that their checksums are computed again.
+   */
   public synchronized void forget(BitSet pages) {
     pages.stream().takeWhile(page -> page < area.pages()).forEach(page -> forget(page, page + 1));
   }
@@ -358,8 +368,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the checksums of a range that are available from the unstored changes, the given pages
-   * and the cache.
+   * Returns the available checksums of a range. The checksums come from the unstored changes, the
+   * given pages and the cache.
    *
    * @param read pages as they are currently stored on the members
    */
@@ -406,7 +416,7 @@ public final class ChecksumTable {
     cache.clear();
   }
 
-  /** A pending page that has been assembled for writing. */
+  /** A changed checksum page that has been assembled for writing to the members. */
   public static final class Draft {
     private final int index;
     private final Page page;
@@ -486,8 +496,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the blocks that have no checksum in a stored page as stale, so that their checksums are
-   * computed.
+   * Schedules checksum computation for each block that has no checksum in a stored page, by marking
+   * the block as stale.
    */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
@@ -506,7 +516,10 @@ public final class ChecksumTable {
     return found;
   }
 
-  /** Returns the first pending page at or after the given page, or -1 if there is none. */
+  /**
+   * Returns the first page at or after the given page that has changes to store, or -1 if there is
+   * none.
+   */
   public synchronized int nextPending(int from) {
     return pending.nextSetBit(from);
   }
@@ -520,8 +533,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the next range of a page that must be read to compute missing checksums, starting at or
-   * after the given sector.
+   * Returns the next data range that must be read to compute a page's missing checksums. The range
+   * starts at or after the given sector.
    */
   public synchronized Optional<SectorRange> unfilledIn(int page, long fromSector) {
     SectorRange all = area.rangeOf(page);
@@ -554,14 +567,18 @@ public final class ChecksumTable {
     return unknown.get(page);
   }
 
-  /** Returns all unknown pages, whose stored checksums are not valid. */
+  /**
+   * Returns all pages whose stored checksums are not valid (the pages in the <em>unknown</em>
+   * state).
+   */
   public synchronized BitSet unknown() {
     return (BitSet) unknown.clone();
   }
 
   /**
-   * Ends an aging period. A page becomes {@linkplain #isOverdue overdue} if it has had checksums
-   * left to compute for a whole period.
+   * Ends one period of the timer that tracks how long pages wait for their checksums. A page
+   * becomes {@linkplain #isOverdue overdue} if some of its checksums have been waiting to be
+   * computed for a whole period.
    */
   public synchronized void age() {
     overdue.or(aging);
@@ -610,7 +627,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the blocks of page marks that have changed since the last call, keyed by block index.
+   * Returns the changed blocks of the bitmap that marks checksum pages as out of date. The result
+   * is keyed by block index, and covers the changes since the last call.
    *
    * @param all whether to include the unchanged blocks too
    */

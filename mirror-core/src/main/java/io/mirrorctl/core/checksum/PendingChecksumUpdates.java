@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: guarded by the lock of {@link ChecksumTable}.
  */
 final class PendingChecksumUpdates {
-  /** The approximate memory use of an instance without notes, including its map entry. */
+  /** The approximate memory use of an instance that holds no checksums, including its map entry. */
   private static final int OWN_BYTES = 120;
 
   private static final int BIT_SET_BYTES = 40;
@@ -22,12 +22,15 @@ final class PendingChecksumUpdates {
   private int blocks;
   private boolean amendsStoredPage;
 
-  /** The stale blocks, or null if there are none. Any note of a stale block is ignored. */
+  /**
+   * The blocks that were written without a known checksum (stale blocks), or null if there are
+   * none. Any unstored checksum of a stale block is ignored.
+   */
   private @Nullable BitSet stale;
 
   private long drafts;
 
-  /** The indexes of the blocks that have notes, in ascending order. */
+  /** The indexes of the blocks that have unstored checksums, in ascending order. */
   private short[] indexes = new short[2];
 
   private int[] values = new int[2];
@@ -35,27 +38,27 @@ final class PendingChecksumUpdates {
   private long changes;
 
   /**
-   * Creates an instance without notes.
+   * Creates an instance that holds no checksums.
    *
    * @param blocks the number of blocks in the page
-   * @param amends whether the stored page is valid for all blocks without a note
+   * @param amends whether the stored page is valid for every block that has no unstored checksum
    */
   PendingChecksumUpdates(int blocks, boolean amends) {
     this.blocks = blocks;
     this.amendsStoredPage = amends;
   }
 
-  /** Returns whether the stored page is valid for all blocks without a note. */
+  /** Returns whether the stored page is valid for every block that has no unstored checksum. */
   boolean amendsStoredPage() {
     return amendsStoredPage;
   }
 
-  /** Returns whether a page that is valid for all blocks can be assembled. */
+  /** Returns whether enough is known to assemble a page that is valid for all its blocks. */
   boolean isComplete() {
     return amendsStoredPage || count == blocks;
   }
 
-  /** Returns a counter that increases with each note and each invalidation. */
+  /** Returns a counter that increases whenever a checksum is recorded or invalidated. */
   long changes() {
     return changes;
   }
@@ -119,8 +122,8 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the page is complete and worth storing now, without waiting for the checksums
-   * of its stale blocks.
+   * Returns whether the page can be assembled and is worth storing now, even if some checksums
+   * still have to be computed.
    */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
@@ -134,7 +137,10 @@ final class PendingChecksumUpdates {
     truncate(0);
   }
 
-  /** Returns the number of a new draft of the page, which supersedes all earlier ones. */
+  /**
+   * Returns the number for a new draft, which is a version of the page that is assembled for
+   * writing. The new draft supersedes all earlier drafts.
+   */
   long nextDraft() {
     return ++drafts;
   }
@@ -170,8 +176,8 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Searches like {@link Arrays#binarySearch}, with fast paths for a full page and for notes that
-   * arrive in order.
+   * Searches like {@link Arrays#binarySearch}, with fast paths for a full page and for checksums
+   * that arrive in block order.
    */
   private int find(int index) {
     if (count == blocks) {

@@ -9,9 +9,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
 /**
- * A cache of the checksums against which a shared array verifies reads. Another node may have
- * written a block since its checksum page was read, so the cached checksums are only
- * <em>hints</em>. A mismatch makes a block suspect, but never decides which copy is correct.
+ * A cache of the checksums that a shared array uses to verify reads. The cached checksums are only
+ * <em>hints</em>, because another node may have written a block after this node read the block's
+ * checksum page. A checksum mismatch makes a block suspect, but never decides which copy is
+ * correct.
  *
  * <p>Threading: any thread. No method performs I/O.
  */

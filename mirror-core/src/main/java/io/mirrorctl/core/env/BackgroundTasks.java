@@ -6,28 +6,32 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, which has no caller that waits for its result. A failure of such
- * work is never lost:
+ * Helpers for background work, which is work whose result no caller waits for. A failure of
+ * background work is never lost:
  *
  * <ul>
- *   <li><b>Logged.</b> An exception from a task on {@link Env#io} or {@link Env#timer}, or from a
- *       callback that was registered through this class, is logged as an error.
- *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. A task that
- *       expects failures catches them, and retries with a {@link Backoff}.
- *   <li><b>Fatal.</b> An exception from a task on a {@link Loop} goes to the loop's owner, which
- *       halts if its state can no longer be trusted.
+ *   <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the
+ *       exception is logged as an error. An exception is also logged as an error if it comes from a
+ *       callback that was registered through this class.
+ *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. If a task
+ *       expects failures, it catches them and retries with a {@link Backoff}.
+ *   <li><b>Fatal.</b> An exception from a task on a {@link Loop} goes to the loop's owner. The
+ *       owner halts if it can no longer trust its own state.
  * </ul>
  *
  * <p>Use this class instead of discarding the future that {@code thenAccept} or {@code
- * whenComplete} returns, because that future is the only place where the JDK records an exception
- * from the callback.
+ * whenComplete} returns. The JDK records a callback's exception only in the future that those
+ * methods return.
  */
 public final class BackgroundTasks {
   private static final System.Logger LOG = System.getLogger(BackgroundTasks.class.getName());
 
   private BackgroundTasks() {}
 
-  /** Runs a callback when the stage succeeds. A failure of the stage is left to its owner. */
+  /**
+   * Runs a callback when the stage succeeds. If the stage fails, the stage's owner must handle the
+   * failure.
+   */
   public static <T> void onSuccess(CompletionStage<T> stage, Consumer<? super T> callback) {
     var _ = stage.thenAccept(result -> runLogged(() -> callback.accept(result)));
   }

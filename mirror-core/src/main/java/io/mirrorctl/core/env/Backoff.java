@@ -23,8 +23,8 @@ public record Backoff(Duration first, Duration max) {
   }
 
   /**
-   * Returns the delay that follows the given delay. A loop whose first retry is immediate starts
-   * with {@link Duration#ZERO}, which is followed by {@link #first}.
+   * Returns the delay that follows the given delay. A loop can start with {@link Duration#ZERO} to
+   * make its first retry immediate. The delay after zero is {@link #first}.
    */
   public Duration after(Duration previous) {
     return Comparators.min(max, Comparators.max(first, previous.multipliedBy(2)));

@@ -19,9 +19,9 @@ public record DualClockTimestamp(long nanos, long wallMillis) {
   }
 
   /**
-   * Returns the nanoseconds until a later moment, according to whichever clock shows the longer
-   * interval. Returns {@link Long#MAX_VALUE} if the wall clock was set back to before this moment,
-   * because the interval is then unknown.
+   * Returns the nanoseconds from this timestamp to a later one, according to whichever clock shows
+   * the longer interval. Returns {@link Long#MAX_VALUE} if the wall clock was set back to a time
+   * before this timestamp, because the interval cannot be determined in that case.
    */
   public long nanosUntil(DualClockTimestamp later) {
     long byWall = later.wallMillis - wallMillis;

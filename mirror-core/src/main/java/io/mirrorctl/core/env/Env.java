@@ -82,8 +82,8 @@ public record Env(
   }
 
   /**
-   * Returns an executor like {@link #io} that runs a task on the calling thread if no other thread
-   * is available.
+   * Returns an executor that behaves like {@link #io}, except that it runs a task on the calling
+   * thread if no other thread is available.
    */
   public Executor ioOrHere() {
     return task -> runOrHere(io, task);
@@ -114,7 +114,7 @@ public record Env(
 
   /**
    * Runs a task on {@link #io} at the given interval, until the returned future is cancelled. A run
-   * is skipped if no thread is available, and starts even if the previous run has not finished.
+   * is skipped if no thread is available. A run starts even if the previous run has not finished.
    *
    * @param purpose a human-readable description of the task, such as "clear bits"
    */

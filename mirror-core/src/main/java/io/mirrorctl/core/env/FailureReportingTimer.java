@@ -8,10 +8,10 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A single-threaded timer that passes the failures of its tasks to its thread's uncaught exception
- * handler, as an ordinary executor does. The JDK's timer only stores a failure in a future, which
- * background work never reads. This timer also runs a periodic task again after a failure, whereas
- * the JDK would cancel the task.
+ * A single-threaded timer that reports task failures to the uncaught exception handler of its
+ * thread, as an ordinary executor does. The JDK's timer only stores a failure in a future, and
+ * background work never reads that future. This timer also runs a periodic task again after a
+ * failure, whereas the JDK would cancel the task.
  */
 final class FailureReportingTimer extends ScheduledThreadPoolExecutor {
   FailureReportingTimer(ThreadFactory threads) {

@@ -4,8 +4,8 @@ import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 
 /**
- * Checks of the engine's internal invariants. A violation is a bug, and fails the node in order to
- * protect the data.
+ * Checks of the engine's internal invariants. A violated invariant is a bug. To protect the data, a
+ * violation stops the node.
  */
 public final class Invariant {
   private Invariant() {}

@@ -4,11 +4,12 @@ import java.time.Duration;
 import java.util.concurrent.Executor;
 
 /**
- * A single-threaded event loop. The loop runs its tasks one at a time in submission order, so state
- * that only those tasks access needs no lock.
+ * A single-threaded event loop. The loop runs its tasks one at a time in submission order. State
+ * needs no lock if only the loop's tasks access it.
  *
- * <p>Tasks must not block. An exception from a task is a bug in the loop's owner, and is passed to
- * the handler that the loop was created with. After {@link #close}, new tasks are silently dropped.
+ * <p>Tasks must not block. An exception from a task is a bug in the loop's owner. The loop passes a
+ * task's exception to the handler that was given when the loop was created. After {@link #close},
+ * new tasks are silently dropped.
  */
 public interface Loop extends Executor, AutoCloseable {
 

@@ -162,7 +162,7 @@ public final class TextRecordReader {
     return word.equals(yes);
   }
 
-  /** Returns the exception that rejects the line that was read last. */
+  /** Returns an exception that reports the most recently read line as invalid. */
   public IllegalArgumentException invalidLine(String why) {
     return new IllegalArgumentException("line %d: %s".formatted(next, why));
   }

@@ -4,11 +4,11 @@ import com.google.common.collect.Comparators;
 import java.time.Duration;
 
 /**
- * The timeouts that determine how long a failure in a cluster stalls clients.
+ * The timeouts that determine how long clients stall when part of a cluster fails.
  *
- * <p>Each layer waits longer than the layer below it needs to handle a failure. Without this
- * ordering, one failed disk would make clients abandon a healthy node, or would make nodes eject
- * each other. Only the ZooKeeper session timeout is configurable.
+ * <p>Each layer's timeout gives the layer below enough time to handle a failure. If an upper layer
+ * timed out first, one failed disk would make clients abandon a healthy node, or would make nodes
+ * eject each other. Only the ZooKeeper session timeout is configurable.
  */
 public final class Timeouts {
   /** The time within which a connection is reestablished after a simple reset. */
@@ -23,14 +23,20 @@ public final class Timeouts {
   /** How long a node tries to reach a disk before reporting the disk as unreachable. */
   public static final Duration PATH_PROBE = RECONNECT;
 
-  /** How long a disk of a shared array may be connected without responding before it is failed. */
+  /**
+   * How long a connected disk may stay unresponsive before a shared array marks the disk as failed.
+   */
   public static final Duration SLOW_DISK = Duration.ofSeconds(20);
 
-  /** The allowance for writing superblocks and exchanging messages when a disk is failed. */
+  /**
+   * The time allowed for marking a disk as failed, which involves writing superblocks and
+   * exchanging messages.
+   */
   private static final Duration MEMBER_CHANGE = Duration.ofSeconds(6);
 
   /**
-   * How long a stopping disk server waits for the nodes to probe another copy and fail its disk.
+   * How long a disk server waits for the nodes before it shuts down. During this wait, the nodes
+   * probe another copy of the data and mark the server's disk as failed.
    */
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
@@ -48,9 +54,9 @@ public final class Timeouts {
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
-   * If the server's host has died, the probes then end just as the session of that host's node
-   * expires. If only one node is cut off from the server, that node has enough time to leave the
-   * array first.
+   * The wait is chosen for two cases. If the server's host has died, the disk probes end at the
+   * moment when the node on that host loses its ZooKeeper session. If only one node is cut off from
+   * the server, that node has enough time to leave the array first.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

@@ -15,10 +15,10 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The area on a member that stores a note, which is a text supplied by the array's user; see
- * docs/reference/formats.md. The area is in the gap before the data, ahead of the space reserved
- * for all claim blocks, and has two locations for the note. The two locations are written
- * alternately, so a write that is interrupted by a power failure leaves the previous note intact.
+ * The area on a member disk that stores a note; see docs/reference/formats.md. A note is a text
+ * that the array's user supplies. The area lies before the array's data, just ahead of the space
+ * that is reserved for ownership claim blocks. The area has two locations for the note. The two
+ * locations are written alternately, so the previous note survives a power failure during a write.
  *
  * @param startSector the device sector of the first location
  */
@@ -33,8 +33,9 @@ public record ArrayNoteArea(long startSector) {
   private static final int BLOCK_BYTES = 4096;
 
   /**
-   * The number of claim blocks for which space is left. The area's location therefore depends only
-   * on the data offset, and does not move when the number of slots changes.
+   * The fixed number of ownership claim blocks for which the layout leaves space. Because this
+   * number is fixed, the note area's location depends only on the data offset and not on the number
+   * of slots.
    */
   private static final int RESERVED_CLAIMS = 64;
 
@@ -53,20 +54,20 @@ public record ArrayNoteArea(long startSector) {
    *
    * @param number the sequence number; of two notes, the note with the higher number is current
    * @param text the text; empty if the note was withdrawn
-   * @param attributes bits that the author of the text defines; earlier releases ignore them and
-   *     write 0
-   * @param seal the array's event count at the time when the array was stopped with this note up to
-   *     date, or 0
+   * @param attributes flag bits whose meaning is defined by the note's author; earlier releases
+   *     ignore the bits and write 0
+   * @param seal the array's event count when the array was stopped, provided that this note was up
+   *     to date then; otherwise 0
    */
   public record Note(long number, String text, int attributes, long seal) {
-    /** Creates a note without attributes or a seal. */
+    /** Creates a note whose {@code attributes} and {@code seal} fields are 0. */
     public Note(long number, String text) {
       this(number, text, 0, 0);
     }
 
     /**
-     * Returns a copy of this note whose seal is the given event count. On disk, the two notes
-     * differ only in their first sector.
+     * Returns a copy of this note with the {@code seal} field set to the given event count. On
+     * disk, the copy differs from the original only in the first sector.
      */
     public Note withSeal(long events) {
       return new Note(number, text, attributes, events);
@@ -118,7 +119,10 @@ public record ArrayNoteArea(long startSector) {
     return range().startBytes() + Math.floorMod(number, (long) COPIES) * COPY_BYTES;
   }
 
-  /** Writes a note durably to the location that its number selects. */
+  /**
+   * Writes a note durably. The note's sequence number determines which of the two locations is
+   * written.
+   */
   public void write(BlockDevice device, UUID array, Note note) throws IOException {
     byte[] text = note.text().getBytes(UTF_8);
     checkArgument(text.length <= MAX_TEXT_BYTES, "a note of %s bytes is too long", text.length);

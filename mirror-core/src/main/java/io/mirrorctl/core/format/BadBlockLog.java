@@ -115,8 +115,8 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /**
-   * Splits this log's ranges into parts, so that each of the other logs contains each part either
-   * completely or not at all.
+   * Splits this log's ranges at the range boundaries of the other logs. Each resulting part lies
+   * either completely inside or completely outside each of the other logs.
    */
   public List<SectorRange> cutBy(Collection<BadBlockLog> others) {
     List<BadBlockLog> parts = List.of(this);

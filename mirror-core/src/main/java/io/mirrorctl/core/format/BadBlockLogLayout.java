@@ -5,18 +5,20 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The location of the bad-block log on the members of a clustered array that was created with such
- * a log. Linux's tools do not create clustered arrays with a bad-block log. The log has two
- * adjacent locations before the blocks of the ownership record. An update is written to the
- * inactive location, and takes effect when the superblock points to that location. A log is
- * therefore never partly written, and never older or newer than its superblock.
+ * The location of the bad-block log on the members of a clustered array. This layout applies to
+ * clustered arrays that were created with a bad-block log. Linux's tools do not create clustered
+ * arrays with a bad-block log. The log has two adjacent locations, which lie just before the
+ * ownership record. An update is written to the inactive location, and takes effect when the
+ * superblock points to that location. A log is therefore never partly written, and never older or
+ * newer than its superblock.
  *
- * <p>In a clustered array that was created without a log, a member gets a <em>temporary</em> log if
- * its rebuild finds sectors that are unreadable on all members. The member keeps the temporary log
- * until the log is empty again. A temporary log is recognized by its position, in the two locations
- * before the usual ones. Earlier releases treat a temporary log like any other log.
+ * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
+ * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
+ * member keeps the temporary log until the log is empty again. A temporary log is recognized by its
+ * position: it uses the two locations just before those of a permanent log. Earlier releases treat
+ * a temporary log like any other log.
  *
- * <p>mdadm also gives a log to disks that it adds to a clustered array, and always places that log
+ * <p>When mdadm adds a disk to a clustered array, mdadm also creates a log on that disk, always
  * shortly after the superblock. Nothing may be recorded in mdadm's log, because Linux nodes would
  * not notify each other of new entries.
  *
@@ -37,7 +39,8 @@ public final class BadBlockLogLayout {
   }
 
   /**
-   * Returns whether sectors that this member cannot write are recorded in a log that all nodes use.
+   * Returns whether this member has a bad-block log that all nodes use. The log records the sectors
+   * that the member cannot write.
    */
   public static boolean hasClusteredLog(Superblock member) {
     return member.has(SuperblockFeature.CLUSTERED)
@@ -65,7 +68,10 @@ public final class BadBlockLogLayout {
     return isFree ? Optional.of(with) : Optional.empty();
   }
 
-  /** Returns whether the member's log is temporary, and is removed once it is empty. */
+  /**
+   * Returns whether the member's bad-block log is temporary. A temporary log is removed once it is
+   * empty.
+   */
   public static boolean isTemporary(Superblock member, int slots) {
     return hasClusteredLog(member) && (member.bblogOffset() & ~SECTORS) == temporary(member, slots);
   }

@@ -162,8 +162,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Encodes a header over the first {@link #BYTES} of a page, starting at the buffer's position,
-   * which is not changed.
+   * Encodes a header into the first {@link #BYTES} of a page. The page starts at the buffer's
+   * position, and this method does not change the position.
    */
   public static void encodeInto(ByteBuffer page, BitmapHeader h) {
     ByteBuffer b = page.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -8,30 +8,33 @@ import io.mirrorctl.core.block.SectorRange;
 /**
  * The layout of the area in which each member stores the checksums of an array; see
  * docs/reference/formats.md. The area follows the array's data, so clients, resyncs, rebuilds and
- * Linux do not see it. The area contains a label, then the invalid-page marks of each slot, and
- * then the checksum pages.
+ * Linux do not see it. The area contains a label, then one bitmap of invalid pages for each slot,
+ * and then the checksum pages.
  *
  * <p>A <em>value</em> is the checksum of one block of the array. A <em>page</em> holds the
- * checksums of adjacent blocks. A <em>mark</em> is a bit that indicates that a page is not valid.
+ * checksums of adjacent blocks. A <em>mark</em> is a bit that flags a checksum page as invalid.
  *
  * <p>Units: offsets are bytes from the start of the array's data.
  *
  * @param arrayBytes the size of the array; a partial last block has no checksum
  * @param slots the number of slots in the array's bitmap
- * @param valuesPerPage the number of checksums in a page, normally {@link #MAX_VALUES_PER_PAGE}; a
- *     lower number gives a small array several pages
+ * @param valuesPerPage the number of checksums in a page, normally {@link #MAX_VALUES_PER_PAGE};
+ *     with a lower number, even a small array has several pages
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
-   * The number of data bytes that one checksum covers. The label, each checksum page and each block
-   * of invalid-page marks also have this size.
+   * The number of data bytes that one checksum covers. Every block in the checksum area has the
+   * same size: the label, each checksum page, and each block of an invalid-page bitmap.
    */
   public static final int BLOCK_BYTES = 4096;
 
   /** The number of checksums that fit into a page. */
   public static final int MAX_VALUES_PER_PAGE = 1000;
 
-  /** The number of invalid-page marks, one bit each, that fit into one block. */
+  /**
+   * The number of bits in one block of an invalid-page bitmap. Each bit flags one checksum page as
+   * invalid.
+   */
   public static final int MARKS_PER_BLOCK = MAX_VALUES_PER_PAGE * Integer.SIZE;
 
   private static final long MAX_PAGES = 1 << 28;
@@ -98,12 +101,12 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return (int) Math.ceilDiv(blocks(), valuesPerPage);
   }
 
-  /** Returns the number of blocks that each slot needs for its invalid-page marks. */
+  /** Returns the number of blocks in each slot's bitmap of invalid checksum pages. */
   public int markBlocks() {
     return Math.ceilDiv(pages(), MARKS_PER_BLOCK);
   }
 
-  /** Returns the offset of one of the blocks that hold a slot's invalid-page marks. */
+  /** Returns the offset of one block in a slot's bitmap of invalid checksum pages. */
   public long marksAt(int slot, int index) {
     checkElementIndex(slot, slots, "slot");
     checkElementIndex(index, markBlocks(), "block of marks");
@@ -116,7 +119,10 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return labelAt(arrayBytes) + (1 + (long) slots * markBlocks() + page) * BLOCK_BYTES;
   }
 
-  /** Returns the offset of the area's end, which is the space that a member needs. */
+  /**
+   * Returns the offset at which the checksum area ends. A member needs this many bytes for the data
+   * and the checksums together.
+   */
   public long end() {
     return pageAt(pages() - 1) + BLOCK_BYTES;
   }
@@ -131,7 +137,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** Returns the page after the last page that holds checksums for the given range. */
+  /** Returns the exclusive end of the checksum pages that cover the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);

@@ -14,7 +14,7 @@ import java.util.UUID;
  * Each block records its kind and its position, so that a torn, corrupt or misplaced block is
  * rejected.
  *
- * <p>Each buffer holds its block starting at its position, which is not changed.
+ * <p>A block starts at the position of its buffer. The methods do not change the buffer's position.
  */
 public final class ChecksumCodec {
   private static final MetadataBlockHeader LABEL = new MetadataBlockHeader("MirrorSumsLabel\n");
@@ -44,7 +44,7 @@ public final class ChecksumCodec {
   /**
    * The checksums of adjacent blocks.
    *
-   * @param number a sequence number that is higher than that of all earlier versions of the page
+   * @param number a sequence number that increases with every new version of the page
    * @param values the checksums, with 0 for a block that has none
    */
   public record Page(long number, ImmutableIntArray values) {
@@ -83,7 +83,7 @@ public final class ChecksumCodec {
   }
 
   /**
-   * Encodes a block of a slot's invalid-page marks.
+   * Encodes one block of a slot's bitmap of invalid checksum pages.
    *
    * @param marks one bit for each checksum page; bit 0 belongs to the first page that this block
    *     covers
@@ -97,8 +97,8 @@ public final class ChecksumCodec {
   }
 
   /**
-   * Decodes a block of invalid-page marks. Returns empty if the data is not the given block of the
-   * given slot.
+   * Decodes one block of a slot's bitmap of invalid checksum pages. Returns empty if the data
+   * belongs to another slot or index, or is not a valid block.
    */
   public static Optional<BitSet> marks(ByteBuffer block, UUID array, int slot, int index) {
     return valid(block, MARKS, array)

@@ -13,14 +13,16 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * The persistent findings of checks, reads and recoveries. All positions are sectors of the array.
+ * A persistent record of the damage that checks, reads and recoveries have found. All positions are
+ * sectors of the array.
  *
  * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the closest ranges are
  * merged, so a list may include intact sectors but never omits an affected one.
  *
  * @param damaged sectors in which no member matched the checksum
  * @param differing sectors in which the members differ and have not been repaired
- * @param uncertain sectors in which a recovery chose between different copies without proof
+ * @param uncertain sectors in which a recovery picked one of several differing copies without
+ *     knowing which copy was correct
  * @param wrongBlocks the number of corrupt blocks that each member has returned, by device UUID
  * @param checkPosition the sector at which an interrupted check resumes, or 0
  */
@@ -70,7 +72,7 @@ public record DamageRecord(
     return sectors.with(BadBlockLog.of(smallestGaps));
   }
 
-  /** Returns this record with other lists of sectors. */
+  /** Returns a copy of this record with the given lists of sectors. */
   public DamageRecord withSectors(
       BadBlockLog damaged, BadBlockLog differing, BadBlockLog uncertain) {
     return new DamageRecord(damaged, differing, uncertain, wrongBlocks, checkPosition);
@@ -94,7 +96,7 @@ public record DamageRecord(
     return new DamageRecord(damaged, differing, uncertain, wrongBlocks, sector);
   }
 
-  /** Returns the three lists in the order in which they are stored. */
+  /** Returns the lists of damaged, differing and uncertain sectors, in their on-disk order. */
   public List<BadBlockLog> lists() {
     return List.of(damaged, differing, uncertain);
   }

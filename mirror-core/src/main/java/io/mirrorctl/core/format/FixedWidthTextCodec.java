@@ -54,7 +54,8 @@ final class FixedWidthTextCodec {
   }
 
   /**
-   * Returns the text as it is stored on disk. The result's length is what must fit into the field.
+   * Returns the bytes that represent the text on disk. These bytes must fit into the fixed-width
+   * field.
    */
   static byte[] bytesOf(String text) {
     var out = new ByteArrayOutputStream(text.length());

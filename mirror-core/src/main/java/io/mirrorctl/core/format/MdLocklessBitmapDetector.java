@@ -3,10 +3,10 @@ package io.mirrorctl.core.format;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * A recognizer for Linux's lockless bitmap (version 6), which has a state byte for each chunk
- * instead of a bit. The state bytes are not imported, because members may differ in chunks of any
- * state; for example, chunks that were never written were never synchronized. The header of a
- * lockless bitmap records the chunk size in sectors.
+ * A recognizer for Linux's lockless bitmap (version 6), which stores a state byte instead of a bit
+ * for each chunk. The state bytes are not imported, because the members may hold different data in
+ * a chunk whatever the chunk's state is. For example, a chunk that was never written has also never
+ * been synchronized. The header of a lockless bitmap records the chunk size in sectors.
  */
 public final class MdLocklessBitmapDetector {
   static final int VERSION = 6;
@@ -23,8 +23,9 @@ public final class MdLocklessBitmapDetector {
   }
 
   /**
-   * Returns whether the state bytes overlap the given device sectors. Linux reserves less space for
-   * the bitmap than it uses, so on larger arrays the bitmap overwrites the bad-block log.
+   * Returns whether the bitmap's state bytes overlap the given device sectors. Linux reserves too
+   * little space for a lockless bitmap, so on larger arrays the bitmap overwrites the bad-block
+   * log.
    */
   static boolean overlaps(SectorRange sectors, Superblock superblock, BitmapHeader header) {
     long chunkSectors = Math.max(1, header.chunksize() / SectorRange.SECTOR_BYTES);

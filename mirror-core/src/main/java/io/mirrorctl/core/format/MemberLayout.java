@@ -171,7 +171,7 @@ public record MemberLayout(
 
   /**
    * Returns the offset of the bad-block log, which directly follows the bitmap or the space
-   * reserved for a bitmap. There is always room, because the data starts at 1 MiB or later.
+   * reserved for a bitmap. The log always fits, because the data starts at 1 MiB or later.
    */
   private static long bblogOffset(long size, BitmapKind kind, long chunkBytes) {
     return switch (kind) {
@@ -192,7 +192,7 @@ public record MemberLayout(
     return Math.ceilDiv(24 + bitmapSpace(deviceSectors) + headroom, MIB_SECTORS) * MIB_SECTORS;
   }
 
-  /** Returns the sectors at which a member without a bitmap may have its bad-block log. */
+  /** Returns the possible sectors of the bad-block log on a member that has no bitmap. */
   public static long[] logsWithoutBitmap() {
     return LongStream.of(8, 128, 256).map(space -> SUPER_OFFSET + BITMAP_OFFSET + space).toArray();
   }
@@ -221,9 +221,9 @@ public record MemberLayout(
   }
 
   /**
-   * Returns the same layout for another device of the array, differing only in the device's size.
+   * Returns this layout adapted to another device of the array. Only the device size differs.
    *
-   * @param otherDeviceSectors the size of that device
+   * @param otherDeviceSectors the size of the other device
    */
   public Outcome on(long otherDeviceSectors) {
     long otherDataSize = otherDeviceSectors - dataOffset;
@@ -242,7 +242,10 @@ public record MemberLayout(
                 bblogSize));
   }
 
-  /** Returns this layout with a bad-block log, which a clustered array has only on request. */
+  /**
+   * Returns this layout with a bad-block log added. A clustered array gets a bad-block log only on
+   * request.
+   */
   public Outcome withBadBlockLog() {
     if (bblogSize > 0) {
       return new Outcome.Fits(this);

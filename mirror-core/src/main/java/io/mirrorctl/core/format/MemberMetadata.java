@@ -158,7 +158,8 @@ public record MemberMetadata(
   }
 
   /**
-   * Reads the trace of a slot. A slot whose header is not valid has no trace.
+   * Reads the trace of a bitmap slot. The trace is a counter that reveals a disk that was rolled
+   * back. A slot has no trace if its header is not valid.
    *
    * @param device the device from which this metadata was read
    */

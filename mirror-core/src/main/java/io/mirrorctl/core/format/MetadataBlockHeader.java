@@ -29,8 +29,8 @@ final class MetadataBlockHeader {
   }
 
   /**
-   * Initializes a block of the given size at the buffer's position with zeroes and the header,
-   * except for its checksum.
+   * Initializes a block of the given size at the buffer's position. Fills the block with zeroes and
+   * writes every header field except the checksum.
    */
   ByteBuffer begin(ByteBuffer into, int bytes, UUID array) {
     ByteBuffer b = into.slice(into.position(), bytes).order(ByteOrder.LITTLE_ENDIAN);
@@ -46,14 +46,17 @@ final class MetadataBlockHeader {
     b.putInt(AT_CHECKSUM, checksum(b, bytes));
   }
 
-  /** Returns whether the block is of this kind, regardless of its version and validity. */
+  /**
+   * Returns whether the block starts with this header's magic text, regardless of the block's
+   * version and validity.
+   */
   boolean hasMagic(ByteBuffer b) {
     return b.slice(0, magic.length).equals(ByteBuffer.wrap(magic));
   }
 
   /**
-   * Returns whether the block has this kind and version, belongs to the given array, and has a
-   * valid checksum over its first {@code bytes} bytes.
+   * Returns whether the block is valid. A valid block has this header's magic text and version,
+   * belongs to the given array, and has a correct checksum over its first {@code bytes} bytes.
    */
   boolean isValid(ByteBuffer b, int bytes, UUID array) {
     return b.limit() >= bytes

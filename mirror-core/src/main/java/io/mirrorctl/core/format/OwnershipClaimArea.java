@@ -14,11 +14,11 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the claim blocks, which form the ownership record, on a member. There is one
- * block for each slot, immediately before the data, in the gap after the bitmap that Linux and
- * mdadm do not use.
+ * The location of the ownership record on a member. The ownership record consists of one claim
+ * block for each slot. The claim blocks are stored immediately before the data, in the gap after
+ * the bitmap. Linux and mdadm do not use this gap.
  *
- * @param startSector the device sector of the block of slot 0
+ * @param startSector the device sector at which slot 0's block starts
  * @param slots the number of slots
  */
 public record OwnershipClaimArea(long startSector, int slots) {
@@ -41,10 +41,10 @@ public record OwnershipClaimArea(long startSector, int slots) {
   }
 
   /**
-   * Returns the location on a member.
+   * Returns the location of the ownership record on a member.
    *
    * @param bitmap the location of the member's bitmap slots
-   * @return empty if there is no room, or other metadata is stored there
+   * @return empty if there is no room, or if other metadata occupies the location
    */
   public static Optional<OwnershipClaimArea> of(Superblock member, BitmapArea bitmap) {
     long end = member.dataOffset() / BLOCK_SECTORS * BLOCK_SECTORS;
@@ -60,8 +60,8 @@ public record OwnershipClaimArea(long startSector, int slots) {
   }
 
   /**
-   * Returns the sectors of the bad-block log, to which Linux may write regardless of the
-   * superblock's features.
+   * Returns the sectors of the bad-block log. Linux may write to these sectors regardless of the
+   * superblock's feature bits.
    */
   static SectorRange log(Superblock member) {
     long start = Math.max(0, member.superOffset() + member.bblogOffset());

@@ -5,17 +5,17 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.UUID;
 
 /**
- * The ownership record that a node writes on the members of an array that it is using; see
- * docs/reference/formats.md.
+ * The ownership record that a node writes to an array's members as long as the node uses the array;
+ * see docs/reference/formats.md.
  *
- * @param array the array's UUID; a block that names another array is left over from earlier use of
- *     the disk
+ * @param array the array's UUID; if a block has another array's UUID, the block is left over from
+ *     earlier use of the disk
  * @param slot the slot to which the block belongs: the node's slot, or 0 for a node that uses the
  *     array exclusively
  * @param owner the node that wrote the block
  * @param state whether the array is still in use
- * @param epoch the epoch of the owner's view of its cluster; informational
- * @param intervalMillis the interval at which the block is rewritten while the array is in use
+ * @param epoch the epoch of the cluster view that the owner had; informational
+ * @param intervalMillis the interval at which the block is rewritten as long as the array is in use
  * @param counter a counter that increases with each write
  * @param writtenMillis the time of the write according to the owner's clock, in milliseconds since
  *     1970; informational

@@ -97,8 +97,8 @@ public final class OwnershipClaimCodec {
   }
 
   /**
-   * Encodes a block into the buffer from its position to its limit, which must be at least {@link
-   * #BYTES}.
+   * Encodes a block into the buffer, between the buffer's position and its limit. The buffer must
+   * have at least {@link #BYTES} bytes remaining.
    */
   public static void encodeInto(ByteBuffer into, OwnershipClaimBlock block) {
     ByteBuffer b = HEADER.begin(into, into.remaining(), block.array());

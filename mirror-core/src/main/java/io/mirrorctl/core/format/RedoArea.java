@@ -3,20 +3,21 @@ package io.mirrorctl.core.format;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The layout of the redo area, the journal in which an array keeps atomic writes until they are
- * written in place; see docs/reference/formats.md. The area is at the end of the array's data,
- * because existing members have no room for it before the data. Clients see only the data that
- * precedes the area.
+ * The layout of the redo area; see docs/reference/formats.md. The redo area is a journal that holds
+ * an array's atomic writes until they are written in place. The redo area is at the end of the
+ * array's data, because existing members have no room for it before the data. Clients see only the
+ * data that precedes the redo area.
  *
  * @param start the area's first byte in the array, which is also the size that clients see
  * @param places the number of journal slots, one for each node that can use the array concurrently.
- *     A shared slot would need a lock, and a dead node would keep that lock until its lease expired
+ *     If nodes shared a slot, they would need a lock, and a dead node would keep that lock until
+ *     its lease expired
  * @param mostBytes the maximum size of one write
  */
 public record RedoArea(long start, int places, int mostBytes) {
   /**
-   * The size of the label, and of the header before each write's data. Everything in the area is
-   * aligned to this size.
+   * The size of the redo area's label. The header before each write's data has the same size.
+   * Everything in the redo area is aligned to this size.
    */
   public static final int BLOCK_BYTES = 4096;
 
@@ -68,8 +69,8 @@ public record RedoArea(long start, int places, int mostBytes) {
   }
 
   /**
-   * Returns the offset of a journal slot. The slot begins with a {@link RedoEntry}, whose data
-   * starts {@link #BLOCK_BYTES} later.
+   * Returns the offset of a journal slot. The slot begins with a {@link RedoEntry}. The entry's
+   * data starts {@link #BLOCK_BYTES} bytes after the start of the slot.
    */
   public long place(int number) {
     checkArgument(number >= 0 && number < places, "the redo area has no place %s", number);

@@ -32,7 +32,8 @@ public final class RedoRecordCodec {
   private RedoRecordCodec() {}
 
   /**
-   * Encodes the label, which records the area's location, into the buffer starting at its position.
+   * Encodes the redo area's label into the buffer, starting at the buffer's position. The label
+   * records the area's location.
    */
   public static void encodeInto(ByteBuffer into, RedoArea area, UUID array) {
     ByteBuffer b = LABEL.begin(into, RedoArea.BLOCK_BYTES, array);
@@ -66,8 +67,8 @@ public final class RedoRecordCodec {
   }
 
   /**
-   * Encodes the header block that precedes a write's data into the buffer, starting at its
-   * position.
+   * Encodes a write's header block into the buffer, starting at the buffer's position. The header
+   * block precedes the write's data.
    */
   public static void encodeInto(ByteBuffer into, RedoEntry entry, int place, UUID array) {
     ByteBuffer b = ENTRY.begin(into, RedoArea.BLOCK_BYTES, array);

@@ -4,29 +4,34 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A counter of the writes to a bitmap slot, stored on each member. The counter distinguishes a disk
- * from an older state of the same disk, such as a restored snapshot.
+ * A counter of the writes to a bitmap slot, stored on each member. This counter is called the
+ * trace. The trace distinguishes a disk from an older state of the same disk, such as a restored
+ * snapshot.
  *
- * <p>The trace is stored in the last bytes of the slot's last page, which neither the bitmap nor
- * Linux uses. The counter increases with every write of that page. A page is written to all members
- * before the next write begins. After a crash, a member therefore lags by at most one write; a
- * member that lags further is in an older state.
+ * <p>The trace is stored at the end of the slot's last page, in bytes that neither the bitmap nor
+ * Linux uses. The trace increases with every write of the slot's last page. Each page write reaches
+ * all members before the next write begins. After a crash, a member's trace therefore lags by at
+ * most one write. If a member's trace lags by more than one write, the member is in an older state.
  *
- * @param number the sequence number of the page write; 0 if there is no trace
+ * @param number the sequence number of the page write; 0 if the slot has no trace
  * @param before the sequence number that every member had when this write began
- * @param cleared the lowest sequence number that guarantees that a member has the data of all
- *     chunks whose bits were cleared
+ * @param cleared the lowest sequence number that guarantees complete data: a member with at least
+ *     this number has the data of every chunk whose bit was cleared
  */
 public record RollbackDetectionCounter(long number, long before, long cleared) {
   /**
-   * The trace of a slot that was written by another program, or by an older release of mirrorctl.
+   * The value for a slot that has no counter, because another program or an older release of
+   * mirrorctl wrote the slot.
    */
   public static final RollbackDetectionCounter NONE = new RollbackDetectionCounter(0, 0, 0);
 
   static final int BYTES = 32;
   private static final long MAGIC = 0x6563_6172_5472_694DL; // "MirTrace"
 
-  /** Returns whether a slot with the given number of chunks has room for a trace after its bits. */
+  /**
+   * Returns whether a slot with the given number of chunks has room for the counter after the
+   * bitmap bits.
+   */
   public static boolean hasRoom(long chunks) {
     long end = BitmapGeometry.HEADER_BYTES + Math.ceilDiv(chunks, Long.SIZE) * Long.BYTES;
     return Math.floorMod(-end, (long) BitmapGeometry.PAGE_BYTES) >= BYTES;
@@ -37,22 +42,22 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Returns whether this trace is from an older state than the other trace, rather than merely
-   * lagging after a crash.
+   * Returns whether this counter comes from an older disk state than the other counter. A counter
+   * that merely lags after a crash does not count as older.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {
     return isKnown() && number < other.number && number != other.before;
   }
 
   /**
-   * Returns the trace of the next write. The current trace must be on all members or, after a
-   * crash, on at least one member.
+   * Returns the counter for the next write. The current counter must be stored on all members.
+   * After a crash, it is enough that one member has the current counter.
    */
   public RollbackDetectionCounter next(long atLeast) {
     return new RollbackDetectionCounter(Math.max(number + 1, atLeast), number, cleared);
   }
 
-  /** Returns the newer of two traces, which may come from different members. */
+  /** Returns the newer of two counters, which may come from different members. */
   public RollbackDetectionCounter max(RollbackDetectionCounter other) {
     RollbackDetectionCounter newer = number >= other.number ? this : other;
     return new RollbackDetectionCounter(
@@ -60,7 +65,7 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Encodes the trace at the end of the slot's last page.
+   * Encodes the counter at the end of the slot's last page.
    *
    * @param page the whole page, regardless of its position and limit
    */
@@ -70,14 +75,14 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
     b.putLong(at, MAGIC).putLong(at + 8, number).putLong(at + 16, before).putLong(at + 24, cleared);
   }
 
-  /** Decodes the trace at the end of the slot's last page. */
+  /** Decodes the counter at the end of the slot's last page. */
   public static RollbackDetectionCounter ofPage(ByteBuffer page) {
     return decode(page.duplicate().clear().position(BitmapGeometry.PAGE_BYTES - BYTES));
   }
 
   /**
-   * Decodes a trace from the next {@link #BYTES} bytes of the buffer. Returns {@link #NONE} for
-   * anything that is not a valid trace.
+   * Decodes a counter from the next {@link #BYTES} bytes of the buffer. Returns {@link #NONE} if
+   * the bytes are not a valid counter.
    */
   static RollbackDetectionCounter decode(ByteBuffer bytes) {
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -13,12 +13,12 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * The superblock of one member, in metadata version 1.2. It describes both the array and the member
- * itself.
+ * The superblock of one member, in metadata version 1.2. The superblock describes both the array
+ * and the member itself.
  *
- * <p>The names are those of md_p.h in camel case, and the unit is the 512-byte sector. Numbers that
- * are unsigned on disk are kept bit for bit in an int or long of the same width, so that whatever
- * was read is written back unchanged. Values are known to be in range only if {@link
+ * <p>The field names come from md_p.h, converted to camel case. The unit is the 512-byte sector.
+ * Unsigned on-disk numbers are kept bit for bit in an int or long of the same width, so that every
+ * value is written back exactly as it was read. Values are known to be in range only if {@link
  * SuperblockCodec#decode} reports the superblock as valid.
  *
  * @param featureMap the bits of {@link SuperblockFeature}
@@ -43,10 +43,11 @@ import java.util.stream.Stream;
  * @param dataOffset the first data sector of this device
  * @param dataSize the number of sectors available for data on this device
  * @param superOffset the sector of the superblock; 8 in version 1.2
- * @param recoveryOffset with {@link SuperblockFeature#RECOVERY_OFFSET}, the data sector below which
- *     this device has been rebuilt; without it, in a clustered array, the set of members that
- *     {@linkplain #isLeaving are leaving}
- * @param devNumber this device's permanent index in {@code devRoles}, which is not its role
+ * @param recoveryOffset the data sector below which this device has been rebuilt, if {@link
+ *     SuperblockFeature#RECOVERY_OFFSET} is set. In a clustered array without that feature bit, the
+ *     field holds the set of members that {@linkplain #isLeaving are being removed}
+ * @param devNumber this device's permanent index in {@code devRoles}; the index is not the device's
+ *     role
  * @param cntCorrectedRead the number of read errors corrected so far
  * @param deviceUuid this device's UUID
  * @param devflags {@link #WRITE_MOSTLY} and {@link #FAILFAST}; one byte on disk
@@ -58,7 +59,8 @@ import java.util.stream.Stream;
  * @param resyncOffset the sector below which the members are in sync; {@link #MAX_SECTOR} if they
  *     are completely in sync
  * @param logicalBlockSize the minimum request size of the array's device in bytes, regardless of
- *     its disks; 0 if not recorded, as before Linux 6.19, when any other value was rejected
+ *     its disks; 0 if not recorded. Linux before 6.19 does not record the size and rejects any
+ *     value other than 0
  * @param devRoles the role of each device by its number, as a u16 each; the length is max_dev
  */
 public record Superblock(
@@ -126,10 +128,11 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}, stored in {@code utime} above the microseconds, which end at
-   * bit 59. Linux clears the upper bits when it writes the superblock, so a missing flag reveals
-   * such a write. No other field can serve this purpose: Linux rejects a disk with nonzero padding,
-   * and the event count can rise and fall again.
+   * The flag for {@link #keepsRedo}. The flag is stored in {@code utime} above the microseconds,
+   * which end at bit 59. Linux clears the upper bits of {@code utime} when it writes the
+   * superblock, so a missing flag reveals that Linux wrote the superblock. No other field can
+   * reveal a write by Linux: Linux rejects a disk with nonzero padding, and the event count can
+   * rise and fall again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
@@ -179,9 +182,10 @@ public record Superblock(
   }
 
   /**
-   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a
-   * role. If event counts are equal, a disk that is not being rebuilt is preferred, because a disk
-   * under rebuild cannot record which members {@linkplain #isLeaving are leaving}.
+   * Returns the authoritative superblock among the superblocks of an array's disks, or empty if no
+   * disk has a role. If event counts are equal, this method prefers a disk that is not being
+   * rebuilt. A disk that is being rebuilt cannot record which members {@linkplain #isLeaving are
+   * being removed}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
     return onDisks
@@ -235,21 +239,23 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the given member is leaving: its removal is durable on this disk, but perhaps
-   * not yet on all disks. A leaving member keeps its role, and no node has continued without it.
-   * The state is stored in {@code recoveryOffset}, as one bit for each device number below 64.
-   * Linux neither reads nor preserves that field on a disk that is not being rebuilt.
+   * Returns whether the given member is leaving, which means that it is being removed. The member's
+   * removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its
+   * role, and no node has continued without that member yet. The leaving members are stored in
+   * {@code recoveryOffset}, as one bit for each device number below 64. Linux neither reads nor
+   * preserves {@code recoveryOffset} unless the disk is being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Returns whether this member has all data, judging by how far its event count lags behind the
-   * freshest superblock. A member lags by one event if a node died while changing the array. A
-   * member lags by two events if that change removes the member and a second node died while
-   * completing the change. A lag of two is safe to accept, because a device number cannot be
-   * reassigned to another disk and marked as leaving within two changes.
+   * Returns whether this member has all data. The result depends on how far the member's event
+   * count lags behind the freshest superblock. A member lags by one event if a node died in the
+   * middle of a change to the array. A member lags by two events if a node died during the member's
+   * removal and a second node died before it could complete the removal. A lag of two events is
+   * safe to accept, because two changes are not enough to reassign a device number to another disk
+   * and also start removing that disk.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -257,7 +263,7 @@ public record Superblock(
         || (behind == 2 && freshest.isLeaving(devNumber) && freshest.roleOf(devNumber) == role());
   }
 
-  /** Returns whether no member is {@linkplain #isLeaving leaving}. */
+  /** Returns whether no member {@linkplain #isLeaving is being removed}. */
   public boolean isSettled() {
     return !has(SuperblockFeature.CLUSTERED)
         || has(SuperblockFeature.RECOVERY_OFFSET)
@@ -265,8 +271,8 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock in which the leaving members are marked as faulty. The
-   * superblock reaches that state once all nodes have applied the removal.
+   * Returns a copy of this superblock that marks as faulty every member that is being removed. The
+   * members become faulty once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -313,8 +319,8 @@ public record Superblock(
 
   /**
    * Returns whether the program that wrote this superblock was aware of the array's {@link
-   * RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because they overwrite
-   * {@code utime} before they write data.
+   * RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because the flag is stored
+   * in {@code utime} and they overwrite that field before they write data.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -329,9 +335,9 @@ public record Superblock(
   }
 
   /**
-   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds
-   * that mdadm passes to it, so {@code mdadm --grow} fails if the stored {@code ctime} includes
-   * microseconds.
+   * Returns {@code ctime} without its microseconds. {@code mdadm --grow} fails if the stored {@code
+   * ctime} includes microseconds, because mdadm passes only seconds and Linux compares that value
+   * with the whole field.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;
@@ -531,7 +537,7 @@ public record Superblock(
 
     /**
      * Sets the flag that {@link Superblock#keepsRedo} returns. A later call of {@link #utime}
-     * overwrites it.
+     * overwrites the flag.
      */
     public Builder keepsRedo(boolean value) {
       utime = value ? utime | KEEPS_REDO : utime & ~KEEPS_REDO;
@@ -540,7 +546,7 @@ public record Superblock(
 
     /**
      * Sets the flag that {@link Superblock#keepsChecksums} returns. A later call of {@link #utime}
-     * overwrites it.
+     * overwrites the flag.
      */
     public Builder keepsChecksums(boolean value) {
       utime = value ? utime | KEEPS_CHECKSUMS : utime & ~KEEPS_CHECKSUMS;

@@ -6,8 +6,8 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * Builds the name of an array as its superblocks record it, {@code HOST:NAME} or {@code
- * CLUSTER:NAME}, and validates the names of arrays and clusters.
+ * Utility methods that build and validate the names of arrays and clusters. A superblock records an
+ * array's name as {@code HOST:NAME} or {@code CLUSTER:NAME}.
  */
 public final class SuperblockArrayName {
   /**

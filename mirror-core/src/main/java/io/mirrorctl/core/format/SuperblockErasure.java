@@ -10,8 +10,9 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 
 /**
- * Erases md superblocks of all versions from a disk, including damaged superblocks, so that the
- * disk is no longer recognized as a member. The data and the bitmap are not changed.
+ * A utility that erases md superblocks from a disk, so that the disk is no longer recognized as a
+ * member. It erases superblocks of all versions, including damaged ones. The data and the bitmap
+ * are not changed.
  */
 public final class SuperblockErasure {
   private SuperblockErasure() {}

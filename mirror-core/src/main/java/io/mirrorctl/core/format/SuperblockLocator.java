@@ -30,8 +30,8 @@ public final class SuperblockLocator {
   }
 
   /**
-   * Reads every location at which a version 1 superblock may be stored, starting with that of
-   * version 1.2.
+   * Reads every location at which a version 1 superblock may be stored. The location for version
+   * 1.2 is read first.
    */
   public static ImmutableList<SuperblockReadResult> everywhere(AlignedReader reader)
       throws IOException {
@@ -69,8 +69,8 @@ public final class SuperblockLocator {
   }
 
   /**
-   * Returns the sector of a version 0.90 superblock, if there is one. Such a superblock has the
-   * byte order of the host that wrote it.
+   * Returns the sector of a version 0.90 superblock, if there is one. A version 0.90 superblock has
+   * the byte order of the host that wrote it.
    */
   public static Optional<Long> findOld(AlignedReader reader) throws IOException {
     long sector = (reader.deviceSectors() & ~127L) - 128;

@@ -3,15 +3,16 @@ package io.mirrorctl.core.readd;
 /**
  * One failure of a disk, identified by the array's event counts before and after the failure. Every
  * re-add raises the event count, so two reports describe the same failure if and only if their
- * intervals overlap.
+ * event count intervals overlap.
  *
  * @param before the last event count at which the disk was in use
- * @param after the highest event count that the disk's superblock can have while this failure lasts
+ * @param after the highest event count that the disk's superblock can have as long as this failure
+ *     lasts
  */
 public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
-   * The maximum number of events by which interrupted membership changes can leave a member behind
-   * the array.
+   * The maximum number of events by which a member can lag behind the array after interrupted
+   * membership changes.
    */
   public static final int MAX_LAG = 2;
 

@@ -119,8 +119,8 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Extends the failure's interval to the given event count. The entry then still matches the disk
-   * if a re-add writes that event count and is interrupted.
+   * Extends the failure's interval to the given event count. If a re-add writes that event count
+   * and is interrupted, the extended entry still matches the disk.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

@@ -19,10 +19,11 @@ import java.util.function.UnaryOperator;
 
 /**
  * The persistent record of why the disks of one array failed. A superblock shows only that a disk
- * is not in use, and not whether an operator wants the disk to stay out of the array.
+ * is not in use. A superblock does not show whether an operator wants the disk to stay out of the
+ * array.
  *
  * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
- * therefore safe: the disks then wait for an operator.
+ * therefore safe: without the record, failed disks wait for an operator.
  *
  * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
  * @param disks the entries, with the most recently changed entry last

@@ -17,7 +17,7 @@ public interface DiskLocator {
   Optional<DiskId> probe(DiskId disk);
 
   /**
-   * Finds a member that was missing when the array started because an operator excluded it.
+   * Finds a member that an operator left out when starting the array.
    *
    * @return empty if the disk is unavailable, or if the operator meant to start the array with the
    *     disk

@@ -8,9 +8,9 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A monitor for one failure of one disk. The monitor tracks how long this node has been able to
- * read the disk again, and when the next re-add may be attempted. Probes run in the background, one
- * at a time, so that a disk that hangs does not delay other disks.
+ * A monitor for one failure of one disk. The monitor tracks how long the disk has been readable
+ * again from this node, and when the next re-add may be attempted. Probes run in the background,
+ * one at a time, so that a hung disk does not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */

@@ -23,20 +23,20 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node computes checksums before it releases the permit. The limit is needed
-   * because other nodes that want to compute checksums cannot request the permit.
+   * How long this node computes checksums before it releases the cluster's resync permit. The limit
+   * gives other nodes a turn, because a node cannot ask for the permit merely to compute checksums.
    */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The pause after an error, and between two passes over a shared array. On a shared array every
-   * write leaves checksums to be computed, so passes would otherwise run continuously.
+   * The pause after an error, and between two passes over a shared array. On a shared array, every
+   * write creates more checksums to compute. Without the pause, passes would run continuously.
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * The minimum number of bytes that a range counts against the speed limit, because even a short
-   * range costs a seek.
+   * The minimum number of bytes that the speed limiter charges for one range. Even a short range
+   * costs a seek.
    */
   private static final long MIN_RANGE_BYTES = 64 << 10;
 
@@ -123,7 +123,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
     return true;
   }
 
-  /** Returns the next adjacent ranges. */
+  /** Returns the next batch of adjacent ranges whose checksums are missing. */
   private List<SectorRange> batch() {
     List<SectorRange> batch = new ArrayList<>();
     long at = position;

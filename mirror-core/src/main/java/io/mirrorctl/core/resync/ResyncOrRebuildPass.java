@@ -137,7 +137,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     }
   }
 
-  /** Returns the next adjacent ranges within one chunk. */
+  /** Returns the next batch of ranges to copy. The ranges are adjacent and lie within one chunk. */
   private List<SectorRange> batch(long from) {
     List<SectorRange> batch = new ArrayList<>();
     Optional<SectorRange> next = pass.next(from);

@@ -13,14 +13,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The announcer of one action's resync windows. Other nodes do not write in the window that the
- * action is copying. The next window is announced to those nodes while the current window is being
- * copied (decision 9).
+ * An announcer that notifies other nodes of the resync windows of one action. A resync window is
+ * the range that the action is copying, and other nodes do not write in it. The next window is
+ * announced to the other nodes during the copying of the current window (decision 9).
  *
- * <p>Contract: between {@link #enter} and the next call, no other node writes in the returned
- * ranges. This guarantee does not depend on the content or the success of an advance announcement.
- * An advance announcement is a background task that starts when a window is entered. Every later
- * announcement waits for that task, so at most one announcement is in flight.
+ * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
+ * call to the announcer. The other nodes stay out of those ranges even if an advance announcement
+ * failed or named different ranges. An advance announcement is a background task that starts when a
+ * window is entered. Every later announcement waits for the advance announcement, so at most one
+ * announcement is in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -30,8 +31,8 @@ sealed interface ResyncWindowAnnouncer {
   @FunctionalInterface
   interface Lookahead {
     /**
-     * Returns the first contiguous range at or after {@code from}, of at most about the given
-     * length.
+     * Returns the first contiguous range at or after {@code from}. The range's length is limited to
+     * roughly {@code sectors}.
      */
     Optional<SectorRange> ahead(long from, long sectors);
   }
@@ -45,9 +46,9 @@ sealed interface ResyncWindowAnnouncer {
   List<SectorRange> enter(List<SectorRange> batch) throws IOException;
 
   /**
-   * Prepares for the pause that the rate limiter requires before the data at {@code position} is
-   * copied, and returns how long to pause. The window is released before a pause, so that no node
-   * waits for a window in which nothing is being copied.
+   * Prepares for a pause that the rate limiter requires, and returns how long to pause. After the
+   * pause, copying continues at {@code position}. The resync window is released before a pause, so
+   * that other nodes do not wait for an idle window.
    */
   long prepareToPause(long nanos, long position) throws IOException;
 
@@ -83,7 +84,10 @@ sealed interface ResyncWindowAnnouncer {
     private final Env env;
     private final ResyncWindowSizer size = new ResyncWindowSizer();
 
-    /** The windows that were last announced to other nodes, or are being announced. */
+    /**
+     * The resync windows in the most recent announcement to other nodes. That announcement may
+     * still be in flight.
+     */
     private List<Window> announced = List.of();
 
     /** The windows that all nodes have acknowledged. */

@@ -3,14 +3,15 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A controller that sizes resync windows so that no write waits for a window longer than {@link
- * #BOUND_NANOS}. A window is announced when the copying of the previous window starts, and blocks
- * other nodes until the next window becomes current. A write can therefore wait for the copying of
- * two windows and for one announcement.
+ * A controller that chooses the size of resync windows. The goal is that a window delays a write by
+ * at most {@link #BOUND_NANOS}. A window is announced when the copying of the previous window
+ * starts. An announced window blocks other nodes' writes until the copying moves on to the
+ * following window. A write may therefore have to wait until two windows have been copied and one
+ * announcement has been made.
  *
- * <p>The copying of each window is always allowed at least a quarter of the bound, because
- * announcements would otherwise take nearly all of the time. A write can therefore wait longer than
- * the bound if an announcement takes more than half of the bound.
+ * <p>Each window gets at least a quarter of {@code BOUND_NANOS} for copying, because announcements
+ * would otherwise take nearly all of the time. If an announcement takes more than half of {@code
+ * BOUND_NANOS}, a write can therefore be delayed beyond that limit.
  *
  * <p>Threading: confined to one thread.
  */

@@ -37,8 +37,8 @@ final class ScrubAction implements SyncThread.Action {
   private long lastCheckpoint;
 
   /**
-   * The position of the first unrepaired mismatch. The saved position never passes this one, so
-   * that a resumed check reports the mismatch again.
+   * The position of the first unrepaired mismatch. The saved scrub position never advances past
+   * this mismatch, so that a resumed check reports the mismatch again.
    */
   private long firstDifference = Long.MAX_VALUE;
 

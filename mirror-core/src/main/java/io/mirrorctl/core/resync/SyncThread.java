@@ -55,7 +55,10 @@ public final class SyncThread implements AutoCloseable {
   private boolean stopping;
   private boolean woken = true;
 
-  /** Whether the last pass failed. The next pass is then due at the ticker time {@code retryAt}. */
+  /**
+   * Whether the last pass failed. After a failure, the next pass is due at the ticker time {@code
+   * retryAt}.
+   */
   private boolean backingOff;
 
   private long retryAt;
@@ -63,7 +66,7 @@ public final class SyncThread implements AutoCloseable {
   private boolean scrubCancelled;
   private Action running;
 
-  /** The sync thread while it waits for a permit from the cluster; otherwise null. */
+  /** The sync thread if it is currently waiting for the cluster's resync permit; otherwise null. */
   private Thread waiting;
 
   /** An action that the thread runs. */
@@ -144,10 +147,11 @@ public final class SyncThread implements AutoCloseable {
 
   /**
    * Compares all members, and corrects any differences if requested. The scrub starts when nothing
-   * needs to be copied, and yields to any copying that becomes necessary while it runs.
+   * needs to be copied. If a resync or rebuild becomes necessary, the running scrub yields to it.
    *
-   * @return a future that completes when the scrub is done, or with the findings so far if {@link
-   *     #cancelScrub} is called. Cancelling the future or timing it out also ends the scrub.
+   * @return a future that completes when the scrub is done. If {@link #cancelScrub} is called, the
+   *     future completes with the findings so far. The scrub also ends if the future is cancelled
+   *     or times out.
    */
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
     return request(correction, OptionalLong.empty());
@@ -248,8 +252,8 @@ public final class SyncThread implements AutoCloseable {
       while (awaitWork()) {
         try {
           work();
-        } catch (RuntimeException
-            | Error e) { // Keep running, because a shortage of memory or threads is temporary.
+        } catch (RuntimeException | Error e) {
+          // Keep running, because a shortage of memory or threads is temporary.
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
           failRequested(new IOException("the check or repair failed: " + e, e));
           backOffFor(RETRY_NANOS);
@@ -346,8 +350,8 @@ public final class SyncThread implements AutoCloseable {
       turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
-      if (request != null) { // Fail the scrub request, because a pending request would be retried
-        // immediately.
+      // Fail the scrub request, because a pending request would be retried immediately.
+      if (request != null) {
         fail(request, e);
       }
       return;
@@ -487,11 +491,12 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused
-   * the action. The sleep ends early if other work, such as a repair, is waiting for this action.
+   * Sleeps for the time that the rate limiter requires. If the operator has paused the action, the
+   * sleep lasts as long as the pause. The sleep ends early if other work, such as a repair, is
+   * waiting for this action.
    *
-   * @param limits the limits from which the time was computed; a change of the limits ends the
-   *     sleep
+   * @param limits the speed limits that were used to compute the time; the sleep ends if the limits
+   *     change
    * @return false if the action has to end
    */
   boolean throttle(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)

@@ -18,8 +18,8 @@ public final class CallbackProxies {
   private CallbackProxies() {}
 
   /**
-   * Wraps a service of the lock manager. The wrapper completes the service's futures, and runs the
-   * tasks passed to the service, through {@link Callbacks}.
+   * Wraps a service of the lock manager. The wrapper uses {@link Callbacks} to complete the
+   * service's futures and to run the tasks that callers pass to the service.
    */
   public static <T> T service(Class<T> type, T service, Callbacks callbacks) {
     return proxy(
@@ -34,8 +34,9 @@ public final class CallbackProxies {
   }
 
   /**
-   * Wraps an application's listener, so that its methods run on the executor if they return void or
-   * a {@link CompletionStage}. Other methods report constant properties and are called directly.
+   * Wraps an application's listener. If a listener method returns void or a {@link
+   * CompletionStage}, the wrapper runs the method on the executor. The listener's other methods
+   * report constant properties, so the wrapper calls them directly.
    */
   public static <T> T listener(Class<T> type, T listener, Executor callbacks) {
     return proxy(

@@ -53,10 +53,11 @@ public final class Callbacks implements Executor {
   }
 
   /**
-   * Returns a copy of an internal future whose request can be withdrawn.
+   * Returns a copy of an internal future, and lets the application withdraw the underlying request.
    *
-   * @param withdraw runs if the application completes the copy first, for example by a timeout. The
-   *     action must not block, and must undo the request if the source succeeds nevertheless.
+   * @param withdraw the action that runs if the application completes the copy first, for example
+   *     by a timeout. The action must not block, and must undo the request if the source succeeds
+   *     nevertheless.
    */
   public <T> CompletableFuture<T> relay(CompletableFuture<T> source, Runnable withdraw) {
     var copy = new WithdrawableFuture<T>(this, withdraw);

@@ -12,8 +12,8 @@ import org.jspecify.annotations.Nullable;
  * A future that is handed to an application. Either the lock manager delivers the result, or the
  * application abandons the future and the request is withdrawn, but never both.
  *
- * <p>The withdrawal starts before the future completes, so a dependent stage can neither delay the
- * withdrawal nor submit a new request ahead of it.
+ * <p>The withdrawal starts before the future completes. A dependent stage of the future therefore
+ * cannot delay the withdrawal, and cannot submit a new request before the withdrawal.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
   private final Callbacks callbacks;

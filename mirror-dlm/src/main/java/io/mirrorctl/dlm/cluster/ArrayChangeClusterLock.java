@@ -18,21 +18,21 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * This node's access to the token, the cluster lock that a node must hold to change the array.
- * While this node holds the token, no other node changes the members, joins, leaves or takes over a
- * slot, and no message arrives.
+ * This node's access to the array's token. A node must hold this cluster-wide lock to change the
+ * array. As long as this node holds the token, no message arrives, and no other node changes the
+ * members, joins, leaves or takes over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently, because one thread may be
- * waiting for another thread's change of members. Threads that change members exclude each other
- * through {@link Held#changing}.
+ * <p>Threads of this node share the token if they need it concurrently. Sharing is necessary
+ * because one thread may be waiting for another thread to change the members. Threads that change
+ * members exclude each other through {@link Held#changing}.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class ArrayChangeClusterLock {
 
   /**
-   * A reader for the set of other nodes that use the array. The set is read when the token is
-   * acquired, and cannot change while the token is held.
+   * A reader for the set of other nodes that use the array. This node reads the set when it
+   * acquires the array's token. The set cannot change until the token is released.
    */
   interface Others {
     /** Returns the slots of the other nodes that have the array in use. */
@@ -49,8 +49,8 @@ final class ArrayChangeClusterLock {
   private boolean busy;
 
   /**
-   * The slots of the other nodes that have the array in use, or null while this node does not hold
-   * the token.
+   * The slots of the other nodes that are using the array, or null if this node does not hold the
+   * array's token.
    */
   private volatile Set<Integer> known;
 
@@ -59,19 +59,22 @@ final class ArrayChangeClusterLock {
     this.others = others;
   }
 
-  /** Joins the broadcast channel as a receiver, and acquires the token. */
+  /** Joins the broadcast channel as a receiver, and acquires the array's token. */
   Held join() throws IOException {
     return take(channel::join);
   }
 
-  /** Waits for the token, or shares the token if other threads of this node already hold it. */
+  /**
+   * Waits for the array's token. If another thread of this node already holds the token, the
+   * calling thread shares it.
+   */
   Held take() throws IOException {
     return take(channel::begin);
   }
 
   /**
-   * Acquires the token like {@link #take}, and also prevents other threads of this node from
-   * changing members until the result is closed.
+   * Acquires the array's token like {@link #take}. In addition, other threads of this node cannot
+   * change members until the returned handle is closed.
    */
   Held takeAlone() throws IOException {
     Held held = take();
@@ -81,8 +84,8 @@ final class ArrayChangeClusterLock {
   }
 
   /**
-   * Returns the slots of the other nodes that have the array in use, or null if this node does not
-   * hold the token.
+   * Returns the slots of the other nodes that are using the array, or null if this node does not
+   * hold the array's token.
    */
   Set<Integer> known() {
     return known;
@@ -132,7 +135,7 @@ final class ArrayChangeClusterLock {
     };
   }
 
-  /** A handle that holds the token until it is closed. */
+  /** A handle that keeps the array's token until the handle is closed. */
   final class Held implements AutoCloseable {
     private final Transaction transaction;
     private boolean finishing;
@@ -168,7 +171,7 @@ final class ArrayChangeClusterLock {
      * Sends the message to all nodes, and returns when all have applied it.
      *
      * @return the member failures that the other nodes reported in response to a {@link
-     *     ClusterMessage.DiskOperationGate}
+     *     ClusterMessage.Hold}
      */
     MemberFailureReport send(ClusterMessage message) throws IOException {
       return answers(message, transaction.send(message));
@@ -188,7 +191,10 @@ final class ArrayChangeClusterLock {
       return Optional.empty();
     }
 
-    /** Sends the last message to all nodes before this handle is closed. */
+    /**
+     * Sends a final message to all nodes. The caller sends no further message before it closes this
+     * handle.
+     */
     void finish(ClusterMessage message) throws IOException {
       lock.lock();
       try {

@@ -24,9 +24,9 @@ final class ArrayLease implements IoLease {
   /**
    * Sets the identity of the array. Must be called before anything is written.
    *
-   * @param claims the location of the ownership records on each disk; writes that complete there
-   *     after the lease has expired are harmless, because readers know how far an ownership record
-   *     can be trusted
+   * @param claims the location of the ownership records on each disk. A write to an ownership
+   *     record is harmless even if it completes after the lease has expired, because readers know
+   *     the limits of an ownership record's reliability
    */
   void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
@@ -34,7 +34,7 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. The node never waits for reads under this lease to
+   * Returns a lease for callers that only read. The node never waits for these callers' reads to
    * complete, because reads change nothing.
    */
   IoLease readOnly() {

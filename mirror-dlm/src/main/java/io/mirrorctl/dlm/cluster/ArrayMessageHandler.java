@@ -38,12 +38,12 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that applies the messages, arrivals and departures of other nodes to the array. The
- * handler processes one event at a time, on threads that may block.
+ * The handler that updates the array when other nodes send messages, join or leave. The handler
+ * processes one event at a time, on threads that may block.
  *
- * <p>Known limitation: if only this node has lost a disk server, the node cannot fail the disk
- * while another node is waiting for its answer. This node then waits for the server, and is ejected
- * after 35 s.
+ * <p>Known limitation: if only this node has lost a disk server, it cannot fail the disk while
+ * another node is waiting for its answer. This node then keeps waiting for the server and is
+ * ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
@@ -58,8 +58,8 @@ final class ArrayMessageHandler implements MessageListener {
   private volatile Optional<ArrayControl> assembled = Optional.empty();
 
   /**
-   * The ranges that other nodes are copying. This field and the following fields are accessed only
-   * on the sequential executor.
+   * The ranges that other nodes are copying. Only the sequential executor accesses this field and
+   * the fields that are declared after it.
    */
   private final PeerWindows peers = new PeerWindows();
 
@@ -84,9 +84,9 @@ final class ArrayMessageHandler implements MessageListener {
   private volatile boolean halted;
 
   /**
-   * Whether another node has completed a change of members since the array was closed here. That
-   * change informs all nodes that writes from this node may have missed a member. Accessed only on
-   * the sequential executor.
+   * Whether another node has completed a change of members since this node closed the array.
+   * Through that change, all nodes learn that this node's writes may have missed a member. Accessed
+   * only on the sequential executor.
    */
   private boolean told;
 
@@ -275,9 +275,9 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. Such a
-   * message cannot be refused. However, I/O is suspended and nothing is in flight, so the node can
-   * comply by abandoning the array.
+   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A
+   * mandatory message cannot be refused. The node can still comply by abandoning the array, because
+   * its I/O is suspended and nothing is in flight.
    */
   private Answer onApplyFailure(String reason) {
     if (paths.areChecked()) {
@@ -319,15 +319,18 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * The ranges that other nodes are copying, according to their messages. A message carries a mask
-   * only for the most recently announced window; an earlier window keeps the mask with which it was
-   * announced. If this node joined too late to receive a window's mask, it assumes that the whole
-   * window is being copied.
+   * The ranges that other nodes are copying, according to their messages. A resync window can have
+   * a mask that selects the parts that are copied. A message carries a mask only for the most
+   * recently announced window; an earlier window keeps its original mask. If this node joined too
+   * late to receive a window's mask, it assumes that the whole window is being copied.
    *
    * <p>Threading: may be used by one thread at a time.
    */
   static final class PeerWindows {
-    /** The parts of each window, by slot. */
+    /**
+     * The ranges that are being copied within each resync window, keyed by the slot of the copying
+     * node.
+     */
     private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
 
     /**

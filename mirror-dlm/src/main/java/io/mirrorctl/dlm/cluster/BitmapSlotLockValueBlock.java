@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * The contents of the value block of a slot's lock. A node that uses an array records its state
- * there for nodes that join later; see docs/reference/formats.md.
+ * The state that a node publishes in the value block of its slot lock. Nodes that join later read
+ * this state; see docs/reference/formats.md.
  *
  * @param active whether the node has the array in use
  * @param windows all ranges that the node is currently copying: at most two, of 1 to 2^32 - 1

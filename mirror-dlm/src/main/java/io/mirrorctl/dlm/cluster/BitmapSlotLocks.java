@@ -22,8 +22,8 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it is
- * a member. The lock's value block shows whether that node uses the array and which ranges it is
- * copying.
+ * a member. A lock's value block shows whether the slot's node uses the array and which ranges the
+ * node is copying.
  *
  * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
  * exceptions block.
@@ -101,7 +101,7 @@ final class BitmapSlotLocks implements ArrayChangeClusterLock.Others {
     return seen.active();
   }
 
-  /** Returns the state that this node read when it last acquired the token. */
+  /** Returns the slot states that this node read when it last acquired the array's token. */
   Snapshot seen() {
     return seen;
   }
@@ -147,7 +147,7 @@ final class BitmapSlotLocks implements ArrayChangeClusterLock.Others {
     publish(BitmapSlotLockValueBlock.EMPTY);
   }
 
-  /** Records what this node is doing in the value block of its slot. */
+  /** Writes this node's current activity into its slot's value block. */
   void publish(BitmapSlotLockValueBlock block) throws IOException {
     convertOwn(LockRequest.to(LockMode.PW).writing(block.encode()));
   }

@@ -20,14 +20,14 @@ import java.util.regex.Pattern;
 /**
  * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
  *
- * <p>The proposals are sent as {@link Application} messages, which earlier releases can decode and
- * then refuse. A new kind of message would halt a node of an earlier release that had to complete
- * the delivery for a dead sender. The reply to a query is encoded as a refusal, because only a
- * refusal can carry data.
+ * <p>The proposals are sent as {@link Application} messages, because earlier releases can decode
+ * and refuse that message type. A new message type would be unsafe: a node of an earlier release
+ * would halt if it had to deliver such a message on behalf of a dead sender. The reply to a query
+ * is encoded as a refusal, because only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**
-   * The reason with which a node refuses a message whose content it does not recognize. Earlier
+   * The refusal text that a node sends when it does not recognize a message's content. Earlier
    * releases use the same text.
    */
   static final String UNKNOWN = "this lockspace is an array's";
@@ -35,7 +35,7 @@ final class ChecksumMessages {
   /** The maximum number of blocks in one query. */
   static final int MAX_BLOCKS = 0xFFF;
 
-  /** The number of blocks in the mask of a reply. */
+  /** The number of blocks that the bit mask in a query reply covers. */
   static final int MASK_BLOCKS = 128;
 
   private static final byte QUERY = 1;
@@ -47,7 +47,7 @@ final class ChecksumMessages {
   private ChecksumMessages() {}
 
   /**
-   * The reply to a query for the blocks that a node has written.
+   * A node's reply when another node asks which blocks it has written.
    *
    * @param unwritten the number of leading blocks that the node has not written
    * @param mask a bit for each of the next {@link #MASK_BLOCKS} blocks, set if the node has written
@@ -56,8 +56,8 @@ final class ChecksumMessages {
   record Written(int unwritten, BitSet mask) {}
 
   /**
-   * Returns a message that asks the node in the given slot which of the given blocks it has
-   * written.
+   * Returns a query for the node in the given slot. The query asks which of the given blocks that
+   * node has written.
    */
   static Application query(int slot, long first, int count) {
     return new Application(
@@ -84,8 +84,8 @@ final class ChecksumMessages {
   }
 
   /**
-   * Decodes the reply to a query from the reason of a refusal. Returns empty if the reason is not
-   * such a reply.
+   * Decodes a query reply, which arrives as the reason text of a refusal. Returns empty if the text
+   * is not a query reply.
    */
   static Optional<Written> written(String reason) {
     Matcher reply = REPLY.matcher(reason);

@@ -108,7 +108,7 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Determines whether a failed request can be retried. If this node is abandoning the array, the
-   * result is known once all member I/O has returned or the node halts.
+   * future completes once all member I/O has returned or the node halts.
    */
   private CompletableFuture<Outlook> outlook() {
     CompletableFuture<Outlook> looked = halted.isPresent() ? out : parts.looks().diagnose();
@@ -163,10 +163,11 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until the {@link #lockspace} shows which nodes use the array, excluding nodes that
-   * stopped the array before this call. If no other node uses the array, this method first tries to
-   * take over the slots of departed nodes. If other nodes use the array, this method does not wait
-   * for a takeover, which may depend on one of those nodes.
+   * Waits until the {@link #lockspace} shows which nodes use the array. On return, the lockspace no
+   * longer lists nodes that stopped the array before this call. If no other node uses the array,
+   * this method first tries to take over the slots of departed nodes. If other nodes use the array,
+   * this method does not wait for a takeover, because the takeover may depend on one of those
+   * nodes.
    */
   public void catchUp() throws IOException {
     var _ = Await.done(lockspace().catchUp(), "querying which nodes have " + name() + " in use");
@@ -222,8 +223,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns the reason why the array can no longer be used, if any: its node is no longer a member
-   * of the cluster, or has abandoned the array.
+   * Returns the reason why the array can no longer be used, if any. The array becomes unusable when
+   * its node is no longer a cluster member or has abandoned the array.
    */
   public Optional<String> halted() {
     return halted;
@@ -239,17 +240,17 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Returns whether the array has stopped on this node without losing client writes. No writes are
-   * lost if they are all on stable storage. Writes are also safe on disks that other nodes continue
-   * to use, provided that those disks have lost no data so far.
+   * lost if they are all on stable storage. Writes are also safe if other nodes keep using the
+   * disks and those disks have lost no data so far.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
   }
 
   /**
-   * Returns a future that completes if this node abandons the array because it cannot reach a
-   * member that other nodes can. Requests fail from then on, and the array must still be {@link
-   * #stop stopped}.
+   * Returns a future that completes if this node abandons the array because of a member that only
+   * other nodes can reach. After the future completes, requests fail, but the caller must still
+   * {@link #stop stop} the array.
    */
   public CompletableFuture<PathLossReason> lost() {
     return lost.copy();
@@ -313,8 +314,8 @@ public final class ClusterArray implements Mirror {
               && parts.array().status().dirtyChunks() == 0
               && !parts.array().checksums().hasMarks();
       parts.inbox().close();
-      if (clean) { // If the stop is not clean, the slot counts as in use until it is marked for
-        // takeover.
+      // If the stop is not clean, the slot counts as in use until it is marked for takeover.
+      if (clean) {
         parts.slots().publish(BitmapSlotLockValueBlock.EMPTY);
       }
     } finally {
@@ -358,9 +359,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until failed disks have completed this node's outstanding writes, which could otherwise
-   * take effect after such a disk is re-added. While this node keeps its slot, the other nodes
-   * consult it before they use the disk again. The interrupt status is preserved.
+   * Waits until failed disks have completed this node's outstanding writes. Without this wait, an
+   * old write could take effect after its disk is re-added. As long as this node keeps its slot,
+   * the other nodes consult this node before they use a failed disk again. The interrupt status is
+   * preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
@@ -386,8 +388,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns the failed disk, if any, whose outstanding writes {@link #stop} is currently waiting
-   * for.
+   * Returns the failed disk that {@link #stop} is currently waiting for, if any. The disk still has
+   * outstanding writes.
    */
   public Optional<String> diskWithOutstandingWrites() {
     return diskWithOutstandingWrites;
@@ -402,8 +404,9 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
-   * method returns. The caller must hold the token, or another node must have suspended this node's
-   * I/O. Either condition ensures that the other nodes neither miss the departure nor wait for it.
+   * method returns. The caller must hold the array's {@code token} lock, or another node must have
+   * suspended this node's I/O. Holding the lock or being suspended ensures that the other nodes
+   * neither miss this node's departure nor wait for it.
    */
   void abandon(DiskPathFailureCheck.Loss loss) {
     Optional<String> disk =
@@ -466,9 +469,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may
-   * still be executed. If a disk server's disk takes longer than the margin, those requests can
-   * overwrite newer writes.
+   * Waits for the I/O margin, which is the time that the storage may need to complete outstanding
+   * requests. The same wait follows the expiry of a lease. The wait is needed because requests on a
+   * broken path may still be executed. If a disk server's disk takes longer than the margin, its
+   * late requests can overwrite newer writes.
    */
   private void awaitMargin() {
     try {

@@ -27,8 +27,8 @@ import java.util.function.Supplier;
 
 /**
  * The block device through which clients access a clustered array. The device stops accepting
- * requests before the array stops. This order avoids a deadlock in which a client request waits for
- * another node while that node waits for this one.
+ * requests before the array stops. Stopping the device first avoids a deadlock, in which a client
+ * request waits for another node and that node waits for this node.
  */
 final class ClusterArrayDevice implements BlockDevice {
   private final BlockDevice device;
@@ -109,8 +109,8 @@ final class ClusterArrayDevice implements BlockDevice {
   /**
    * Returns the exception that clients receive if a retry of the request may succeed.
    *
-   * @param flushes whether the request is a flush; an array reports lost writes in only one flush,
-   *     so that flush must not be retried
+   * @param flushes whether the request is a flush. An array reports lost writes to only one flush,
+   *     so the flush that reports the loss must not be retried
    */
   private static DeviceException clientException(
       IOException failure, Outlook outlook, boolean flushes) {
@@ -277,7 +277,7 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. The count is current even while a failed
+   * Returns the number of times that writes were lost. The count is up to date even if a failed
    * flush is still waiting for the disks to be probed.
    */
   @Override

@@ -20,11 +20,12 @@ import java.util.OptionalInt;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The coordination of an array's checksums with the other nodes; see docs/protocols/checksums.md.
+ * The component that coordinates an array's checksums with the other nodes; see
+ * docs/protocols/checksums.md.
  *
  * <p>A lockspace setting prevents nodes from joining if they would write without maintaining
- * checksums. While the checksum configuration is being changed, the setting prevents all nodes from
- * joining, because a joining node would miss the proposal.
+ * checksums. During a change of the checksum configuration, the lockspace setting prevents all
+ * nodes from joining, because a joining node would miss the message that proposes the change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -46,7 +47,8 @@ final class ClusterChecksumCoordinator {
   private final Env env;
 
   /**
-   * The lock that serializes updates of the lockspace setting among threads that share the token.
+   * The lock that serializes updates of the lockspace setting. Several local threads can share the
+   * array's {@code token} lock, so that lock alone does not serialize them.
    */
   private final ReentrantLock updating = new ReentrantLock();
 
@@ -76,7 +78,10 @@ final class ClusterChecksumCoordinator {
     return DlmClusterPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
   }
 
-  /** Implements {@link ClusterPort#keepsChecksums}. */
+  /**
+   * Declares to the cluster whether the array has checksums; implements {@link
+   * ClusterPort#keepsChecksums}.
+   */
   void declare(boolean enabled) throws IOException {
     if (!Await.done(lockspace.agree(SETTING, setting(enabled)), "checking the checksum setting")) {
       throw ArrayException.failed(
@@ -84,7 +89,10 @@ final class ClusterChecksumCoordinator {
     }
   }
 
-  /** Implements {@link ClusterPort#writtenBlocks}. */
+  /**
+   * Asks the node in a slot which blocks it has written; implements {@link
+   * ClusterPort#writtenBlocks}.
+   */
   Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
     try (ArrayChangeClusterLock.Held held = token.take()) {
       var written = new BitSet();
@@ -106,7 +114,10 @@ final class ClusterChecksumCoordinator {
     }
   }
 
-  /** Implements {@link ClusterPort#changeChecksums}. */
+  /**
+   * Changes the checksum configuration once every node has prepared for the change; implements
+   * {@link ClusterPort#changeChecksums}.
+   */
   void change(long neededSectors, ClusterPort.Work work) throws IOException {
     for (int attempt = 1; !tryChange(neededSectors, work); attempt++) {
       if (attempt == MAX_ATTEMPTS) {
@@ -147,8 +158,8 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns whether all members of the lockspace receive proposals. A node that has just joined the
-   * lockspace receives no proposals until it has held the token once.
+   * Returns whether all members of the lockspace receive proposals. A newly joined node receives no
+   * proposals until it has held the {@code token} lock once.
    */
   private boolean allMembersListen(ArrayChangeClusterLock.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
@@ -168,7 +179,7 @@ final class ClusterChecksumCoordinator {
 
   /**
    * Corrects the lockspace setting after a node has died, possibly in the middle of changing the
-   * checksum configuration. The caller must hold the token.
+   * checksum configuration. The caller must hold the array's {@code token} lock.
    */
   void restoreSetting(ArrayControl array) throws IOException {
     updating.lock();

@@ -17,12 +17,13 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * A ledger that counts the cluster joins of nodes that maintain the {@link InSyncDisksRecord}.
- * Incarnation numbers are consecutive, so the ledger can detect joins that it has not counted. An
- * uncounted join may come from a node of an earlier release, which can change an array's members
- * without updating the record.
+ * A counter of cluster joins. It counts only joins by nodes that maintain the {@link
+ * InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can detect joins that it
+ * has missed. An uncounted join may come from a node of an earlier release, which can change an
+ * array's members without updating the record of in-sync disks.
  *
- * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
+ * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
+ * unreachable.
  */
 final class ClusterJoinCounter {
   private static final String KIND = "mirrorctl-joins";
@@ -46,8 +47,8 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes an account. A damaged account is treated as empty, so its joins are attributed to an
-     * earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, so the node's joins
+     * are attributed to an earlier release.
      */
     static Account decode(ClusterTextRecord stored) {
       try {
@@ -67,10 +68,10 @@ final class ClusterJoinCounter {
   }
 
   /**
-   * A summary of the ledger.
+   * A summary of the join counts of all nodes.
    *
-   * @param uncounted the number of joins that the ledger lacks; empty while a current member of the
-   *     cluster has not been counted
+   * @param uncounted the number of joins that were not counted; empty if a current member of the
+   *     cluster has not been counted yet
    * @param voters the numbers of all counted nodes that have not been ejected, whether up or down
    */
   record Summary(OptionalLong uncounted, Set<Integer> voters) {}
@@ -91,7 +92,7 @@ final class ClusterJoinCounter {
         old -> old.incarnation() == own ? old : new Account(old.joins() + 1, own, false));
   }
 
-  /** Withdraws a node's vote until it joins again. */
+  /** Removes a node from the voters on degraded starts, until the node joins again. */
   void retire(int node) throws IOException {
     update(node, old -> new Account(old.joins(), old.incarnation(), true));
   }

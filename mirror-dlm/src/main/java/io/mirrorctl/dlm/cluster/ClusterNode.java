@@ -83,7 +83,10 @@ public final class ClusterNode implements AutoCloseable {
      */
     default void halted(String reason) {}
 
-    /** Works like {@link #halted(String)}, with a code that classifies the reason. */
+    /**
+     * Called when this incarnation has halted, like {@link #halted(String)}, with a code that
+     * classifies the reason.
+     */
     default void halted(HaltCode code, String reason) {
       halted(reason);
     }
@@ -96,7 +99,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * The state of a node that outlives its incarnations.
+   * The state that a node keeps from one incarnation to the next.
    *
    * @param cluster the human-readable name of the cluster
    * @param node the human-readable name of the node
@@ -118,24 +121,24 @@ public final class ClusterNode implements AutoCloseable {
    * The components that decide what happens when nodes are lost.
    *
    * @param arbiter decides whether this node continues without the lost nodes
-   * @param fence the fence agent, which is called for a dead node after the node has been fenced on
-   *     all disks that support fencing
+   * @param fence the fence agent. It is called for a dead node once every disk that supports
+   *     fencing has fenced that node
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /**
-     * No arbiter and no fence agent: every node that has a ZooKeeper session continues once the
-     * leases of the dead nodes have expired.
+     * The setup with no arbiter and no fence agent. With this setup, every node that has a
+     * ZooKeeper session continues once the dead nodes' leases have expired.
      */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
-   * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
+   * Settings that determine how a starting array uses the cluster's record of in-sync disks.
    *
    * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} takes effect only with a {@link
-   *     DegradedStartSafetyCheck}, because the degraded start is automatic rather than requested by
-   *     an operator
+   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link
+   *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
+   *     rather than requested by an operator
    */
   public record Start(LocalInSyncRecordStore witness, boolean needsProof) {}
 
@@ -157,7 +160,7 @@ public final class ClusterNode implements AutoCloseable {
 
   private volatile Optional<ArrayOwnerIdentity> owner = Optional.empty();
 
-  /** The arrays in use. This list's monitor also guards the following field. */
+  /** The arrays in use. This list's monitor also guards {@code ended}. */
   private final List<ClusterArray> arrays = new ArrayList<>();
 
   private Optional<String> ended = Optional.empty();
@@ -266,23 +269,23 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Returns the context for creating lockspaces and shared records that do not belong to an array.
-   * The caller must notify such lockspaces of every view change, and must leave them before the
-   * node leaves the cluster.
+   * The caller must notify the lockspaces that it creates of every view change, and must leave
+   * those lockspaces before the node leaves the cluster.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
   /**
-   * Returns the remaining lease time. During that time, the other nodes cannot continue without
-   * this node, even if this node loses contact with the cluster. The result is zero once this
-   * node's I/O has been stopped.
+   * Returns the remaining lease time. Until the lease expires, the other nodes cannot continue
+   * without this node, even if this node loses contact with the cluster. The result is zero once
+   * this node's I/O has been stopped.
    */
   public Duration lease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
   }
 
-  /** Returns whether all slots that dead nodes left in an array have been taken over. */
+  /** Returns whether the slots of all dead nodes in an array have been taken over. */
   public boolean hasTakenOver(ClusterArray array) {
     Standing standing = membership.standing();
     return array.lockspace().view().slots().stream()
@@ -347,8 +350,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Starts an array like the shorter overload, on a node that takes part in automatic degraded
-   * starts.
+   * Starts an array like the overload with fewer parameters. This overload is for a node that can
+   * start a degraded array automatically.
    */
   public ClusterArray assemble(
       String name,
@@ -377,9 +380,9 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The
-   * other nodes list this node as stopping until {@link #close} is called, and then treat its exit
-   * as a clean departure.
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in cluster
+   * membership changes (regroups). The other nodes list this node as stopping until {@link #close}
+   * is called. They treat this node's subsequent exit as a clean departure.
    *
    * @throws IOException if an array or the membership was not stopped cleanly
    */
@@ -411,8 +414,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Terminates the node immediately without leaving the cluster, which the other nodes treat as a
-   * death. Has no effect after {@link #leave}.
+   * Terminates the node immediately, without leaving the cluster. The other nodes treat this node
+   * as dead. Has no effect after {@link #leave}.
    */
   @Override
   public void close() {
@@ -567,8 +570,8 @@ public final class ClusterNode implements AutoCloseable {
     }
 
     /**
-     * Schedules the fencing of the dead nodes while I/O is paused. On a disk that supports fencing,
-     * I/O resumes only after the disk has started to reject the dead nodes.
+     * Schedules the fencing of the dead nodes. Called during a pause in I/O. On a disk that
+     * supports fencing, I/O does not resume until the disk has started to reject the dead nodes.
      */
     @Override
     public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long told) {

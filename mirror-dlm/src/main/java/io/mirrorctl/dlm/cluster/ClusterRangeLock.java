@@ -29,17 +29,17 @@ import java.util.function.Function;
  * requests it.
  *
  * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. If this
- * node is writing, no other node reads the range either. Threads that were waiting when the lock
- * was granted enter the range before the lock is released again. A thread that arrives while
- * another node is waiting lets that node go first.
+ * node is writing, no other node reads the range either. When the lock is granted, all waiting
+ * threads enter the range before this node releases the lock again. If another node is already
+ * waiting when a thread arrives, the other node goes first.
  *
- * <p>If a dead node may have left an atomic write unfinished when the lock is granted, no thread
- * enters until that write has been recovered. During that wait, the lock is still released if
- * another node requests it.
+ * <p>When the lock is granted, the range may contain an unfinished atomic write of a dead node. If
+ * the range may contain an unfinished write, no thread enters until the write has been recovered.
+ * Even before the recovery, this node releases the lock if another node requests it.
  *
  * <p>The lock is never upgraded from PR to PW; it is released and requested again. With upgrades,
- * two reading nodes that both want to write would deadlock. A third node could also starve, because
- * lock conversions overtake waiting requests.
+ * two reading nodes that both want to write would deadlock. Upgrades could also starve a third
+ * node, because lock conversions overtake waiting requests.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -51,7 +51,8 @@ final class ClusterRangeLock {
   private static final int MAX_POINTS = 64;
 
   /**
-   * The number of bytes whose transfer between nodes costs one point, as much as one small request.
+   * The number of transferred bytes that count as one point of cost. One point is the cost of
+   * executing one small request for another node.
    */
   private static final int BYTES_PER_POINT = 16 << 10;
 
@@ -71,14 +72,18 @@ final class ClusterRangeLock {
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
 
-  /** The highest mode for which another node is waiting ahead of this node. */
+  /**
+   * The highest mode that another node is waiting for, among the nodes that are queued ahead of
+   * this node.
+   */
   private Optional<LockMode> asked = Optional.empty();
 
   private int inside;
 
   /**
-   * The cost, in points, of the requests that this node has executed for other nodes since it
-   * acquired the range. The node's own requests reduce the value, but never below zero.
+   * The accumulated cost of the requests that this node has executed for other nodes since it
+   * acquired the range. The cost is measured in points, and one small request costs one point. The
+   * node's own requests reduce the value, but never below zero.
    */
   private long points;
 
@@ -162,7 +167,10 @@ final class ClusterRangeLock {
     return 1 + bytes / BYTES_PER_POINT;
   }
 
-  /** See {@link SharedRanges#areElsewhere}. */
+  /**
+   * Returns whether this node neither owns the range nor is about to acquire it; see {@link
+   * SharedRanges#areElsewhere}.
+   */
   boolean isElsewhere() {
     guard.lock();
     try {
@@ -176,7 +184,10 @@ final class ClusterRangeLock {
     }
   }
 
-  /** See {@link SharedRanges#visit}. */
+  /**
+   * Decides whether to serve a request that another node has forwarded; see {@link
+   * SharedRanges#visit}.
+   */
   Visit visit(LockMode mode, long bytes) {
     guard.lock();
     try {
@@ -191,7 +202,10 @@ final class ClusterRangeLock {
     }
   }
 
-  /** See {@link SharedRanges#takeNext}. */
+  /**
+   * Makes the next local request acquire the range instead of being forwarded; see {@link
+   * SharedRanges#takeNext}.
+   */
   void takeNext() {
     guard.lock();
     try {
@@ -295,16 +309,15 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Starts the next lock operation, or admits the waiting threads that the held lock allows. The
-   * caller must hold the guard.
+   * Starts the next lock operation, or admits each waiting thread whose mode is covered by the held
+   * lock. The caller must hold the {@code guard} lock.
    */
   private void next() {
     if (requested.isPresent()) {
       return;
     }
-    if (asked
-        .isPresent()) { // Yield the lock to another node even after this node has stopped using the
-      // range.
+    // Yield the lock to another node even after this node has stopped using the range.
+    if (asked.isPresent()) {
       if (inside == 0) {
         boolean mayRead = held == LockMode.PW && asked.get().isCompatibleWith(LockMode.PR);
         request(mayRead ? LockMode.PR : LockMode.NL);

@@ -42,9 +42,10 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The procedure by which a node joins a clustered array (docs/protocols/array.md). While the node
- * holds the token, no other node changes the array, joins or leaves. The node is notified of
- * everything that happens after it releases the token.
+ * The procedure by which a node joins a clustered array (docs/protocols/array.md). As long as the
+ * joining node holds the array's {@code token} lock, no other node changes the array, joins or
+ * leaves. The joining node is notified of everything that happens after it releases the {@code
+ * token} lock.
  */
 final class ClusteredArrayJoiner {
   private static final System.Logger LOG = DlmLogger.of(ClusteredArrayJoiner.class);
@@ -73,8 +74,8 @@ final class ClusteredArrayJoiner {
   private final List<LeasedDevice> devices;
 
   /**
-   * The same devices as {@link #devices}, but with a read-only lease for probing. A probe that
-   * hangs must not delay a regroup.
+   * The same devices as {@link #devices}, but with a read-only lease for probing. A hung probe must
+   * not delay a cluster membership change (a regroup).
    */
   private final List<LeasedDevice> probeDevices;
 
@@ -422,8 +423,8 @@ final class ClusteredArrayJoiner {
 
   /**
    * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have
-   * completed writes after its lease expired, and so overwritten newer bitmap slots and
-   * superblocks. The state that the other nodes hold in memory is authoritative.
+   * completed writes after its lease expired. Late writes may have overwritten newer bitmap slots
+   * and superblocks. The state that the other nodes hold in memory is authoritative.
    */
   private void repairMetadata(
       DlmClusterPort port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)
@@ -448,8 +449,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Assembles the array, and suspends writes to the ranges that other nodes are copying or may have
-   * been copying when they died.
+   * Assembles the array, and suspends writes to ranges that are being copied. The suspension covers
+   * the ranges that live nodes are copying, and the ranges that dead nodes may have been copying.
    */
   private MirrorArray open(ClusterPort port, BitmapSlotLocks.Snapshot seen) throws IOException {
     assembling = true;

@@ -22,17 +22,18 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * The recovery of the state that dead nodes leave behind: an incomplete change of members, and the
- * dirty bits in their bitmap slots (docs/protocols/array.md, Deaths). Every survivor attempts the
- * takeover. The first survivor to acquire the token performs the takeover, and the others find it
- * already done. The takeover runs under the token, so that no change of members and no joining node
- * can interfere.
+ * dirty bits in their bitmap slots (docs/protocols/array.md, Deaths). Every surviving node attempts
+ * the takeover. The first survivor to acquire the array's {@code token} lock performs the takeover,
+ * and the others find it already done. The node holds the {@code token} lock throughout the
+ * takeover, so that no change of members and no joining node can interfere.
  */
 final class DeadNodeTakeover {
   private static final System.Logger LOG = DlmLogger.of(DeadNodeTakeover.class);
 
   /**
    * The delays between takeover attempts. The delays are short because clients wait for the
-   * takeover, and because a disk that fails during one attempt is out of the array by the next.
+   * takeover. A quick retry is also useful: if a disk fails during one attempt, the disk is out of
+   * the array by the next attempt.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 

@@ -15,10 +15,10 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that the {@link InSyncDisksRecord} of an array is complete, so that the array may start
- * degraded without an operator's consent. A superblock that matches the record is not proof enough.
- * Software that does not update the record may have failed that disk and written to the other
- * disks. The check covers three cases:
+ * A check that an array's {@link InSyncDisksRecord} is complete. If the record is complete, the
+ * array may start degraded without an operator's consent. It is not enough that a disk's superblock
+ * matches the record. A program that does not update the record may have marked the matching disk
+ * as failed and then written to the other disks. The check covers three cases:
  *
  * <ul>
  *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
@@ -30,7 +30,8 @@ import java.util.UUID;
  *       cluster.
  * </ul>
  *
- * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
+ * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
+ * unreachable.
  */
 public final class DegradedStartSafetyCheck {
   private static final String WHAT = "exchanging votes on the in-sync disks";
@@ -52,7 +53,10 @@ public final class DegradedStartSafetyCheck {
     new ClusterJoinCounter(node).retire(ejected);
   }
 
-  /** Publishes this node's copy of the record. The vote is valid for this incarnation. */
+  /**
+   * Votes by publishing this node's copy of the record of in-sync disks. The vote is valid for this
+   * incarnation of the node.
+   */
   public void vote() throws IOException {
     String key = key(node.standing().node());
     String text = node.standing().incarnation() + "\n" + witness.load(array).orElse("");
@@ -105,8 +109,8 @@ public final class DegradedStartSafetyCheck {
   }
 
   /**
-   * Returns a node's vote. Votes of past incarnations are ignored, because a restored ZooKeeper
-   * backup would contain such votes too.
+   * Returns a node's vote, which is its published copy of the record of in-sync disks. Votes of
+   * past incarnations are ignored, because a restored ZooKeeper backup would also contain them.
    */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
     String text =

@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.util.UUID;
 
 /**
- * A callback that locates, on this host, a disk that another node is adding to an array. The
+ * A callback that finds a disk on this host when another node adds that disk to an array. The
  * callback may block, but the whole array waits in the meantime. If the disk is not found, the call
  * is repeated after a delay.
  */
@@ -42,8 +42,8 @@ public interface DiskFinder {
   Result find(Announcement announcement) throws IOException;
 
   /**
-   * Returns a finder that finds nothing, so disks can be added only to arrays that no other node is
-   * using.
+   * Returns a finder that never finds a disk. With this finder, a disk can be added to an array
+   * only if no other node is using the array.
    */
   static DiskFinder none() {
     return _ -> new NotFound();

@@ -26,28 +26,27 @@ import java.util.concurrent.ConcurrentMap;
 
 /**
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
- * the path has failed, this node stops using the array, and the other nodes continue with the
- * member (docs/protocols/array.md, A lost path). The last node of an array has no other node to
- * ask, and therefore never leaves the array.
+ * the path has failed, this node stops using the array, and the other nodes keep using the member
+ * (docs/protocols/array.md, A lost path). The last node of an array has no other node to ask, and
+ * therefore never leaves the array.
  *
- * <p>Not covered: a member that answers the probes, and whose first error occurs while this node
- * writes superblocks. Such a member is failed for all nodes.
+ * <p>The check does not cover one case: a member answers the probes, and first fails when this node
+ * writes superblocks. In that case, the member is marked as failed on all nodes.
  *
  * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
  * much longer than the probe timeout.
  */
 final class DiskPathFailureCheck {
   /**
-   * The reason that a node gives when it refuses to fail a member because it can still reach that
-   * member.
+   * The refusal reason that a node gives if it is asked to fail a member that it can still reach.
    */
   static final String REACHED = "reached";
 
   private static final System.Logger LOG = DlmLogger.of(DiskPathFailureCheck.class);
 
   /**
-   * A listener that is notified when this node must stop using the array. During the call, this
-   * node holds the array's token or its I/O is suspended.
+   * A listener that is notified when this node must stop using the array. During the call, either
+   * this node holds the array's {@code token} lock or this node's I/O is suspended.
    */
   interface Listener {
     void lost(Loss loss);
@@ -96,7 +95,7 @@ final class DiskPathFailureCheck {
 
   /**
    * Probes the suspect members and records those that this node cannot reach. Called before this
-   * node acquires the array's token.
+   * node acquires the array's {@code token} lock.
    */
   void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
@@ -127,8 +126,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Throws if this node has abandoned the array, because the node must then make no further changes
-   * to the array.
+   * Throws if this node has abandoned the array. A node must not change an array that it has
+   * abandoned.
    */
   void checkNotLost() throws IOException {
     if (isLost()) {
@@ -159,8 +158,8 @@ final class DiskPathFailureCheck {
    * members that receive writes are checked, in addition to the suspects.
    *
    * @return the members that no node can reach
-   * @throws IOException if another node can reach such a member, in which case this node abandons
-   *     the array
+   * @throws IOException if another node can reach a member that this node cannot; this node then
+   *     abandons the array
    */
   @CanIgnoreReturnValue
   Set<Integer> check(
@@ -200,8 +199,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns whether requests are stalled while this node reconnects to a member. A probe would then
-   * reveal nothing new, and would prolong the stall.
+   * Returns whether requests are stalled because this node is reconnecting to a member. During a
+   * reconnect, a probe would reveal nothing new and would prolong the stall.
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
     return array.sessions(number).flatMap(DiskServerSessionRecovery::lost).isPresent()

@@ -26,12 +26,12 @@ import java.util.concurrent.RejectedExecutionException;
 final class DiskPathFailureDiagnoser {
   private static final System.Logger LOG = DlmLogger.of(DiskPathFailureDiagnoser.class);
 
-  /** How long the result of a probe that did not reach every member remains valid. */
+  /** How long a probe result is cached if the probe did not reach every member. */
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);
 
   /**
-   * The timeout for the reply of the other nodes. The reply can take long if a node is dead and not
-   * fenced yet.
+   * How long this node waits for the other nodes to reply. The reply can be slow if a dead node has
+   * not been fenced yet.
    */
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
@@ -55,8 +55,8 @@ final class DiskPathFailureDiagnoser {
   private Optional<Outlook> known = Optional.empty();
 
   /**
-   * The start of the current period in which clients are asked to retry because disks have
-   * returned. Guarded by this.
+   * The start time of the current retry period. During a retry period, this node asks clients to
+   * retry because disks have become reachable again. Guarded by this.
    */
   private long repeatedSince;
 
@@ -111,8 +111,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Lets further callers receive {@link Outlook#AGAIN} immediately while the reply of the other
-   * nodes is overdue.
+   * Records that the reply from the other nodes is overdue. Until the probe ends, new callers
+   * receive {@link Outlook#AGAIN} immediately.
    */
   private synchronized void overdue() {
     if (busy) {
@@ -154,7 +154,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe, and returns the queued probe if the result makes it unnecessary.
+   * Records the end of a probe. Returns the future of the queued probe if the queued probe can
+   * reuse the result.
    */
   private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
     busy = false;
@@ -196,9 +197,9 @@ final class DiskPathFailureDiagnoser {
 
   /**
    * Returns whether clients should retry requests that failed during a brief disk outage. Retries
-   * are allowed for only a minute, because a request that itself causes the outage would otherwise
-   * be retried forever. A failure that occurs a minute after the last retry is assumed to have a
-   * different cause.
+   * are allowed for only a minute. Without this limit, a request that causes the outage would be
+   * retried forever. After a minute without retries, a new failure is assumed to have a different
+   * cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -213,10 +214,10 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Asks the other nodes, and returns the members that no node can reach.
+   * Queries the other nodes, and returns the members that no node can reach.
    *
-   * @param unreached the members that this node cannot reach, which are returned if no other nodes
-   *     remain
+   * @param unreached the members that this node cannot reach. The method returns this set if there
+   *     are no other nodes
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
     try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
@@ -241,8 +242,8 @@ final class DiskPathFailureDiagnoser {
      */
     AGAIN,
     /**
-     * Another node can execute the request, because that node continues to use the array while this
-     * node does not.
+     * Another node can execute the request. This node stops using the array, but the other node
+     * continues.
      */
     ELSEWHERE
   }

@@ -28,8 +28,8 @@ final class DiskServerNodeFencer {
   private static final System.Logger LOG = DlmLogger.of(DiskServerNodeFencer.class);
 
   /**
-   * The number of consecutive ZooKeeper reads that refresh this node's view. After two reads, the
-   * view is at least as recent as anything that the node has seen before.
+   * The number of consecutive ZooKeeper reads needed to refresh this node's view of the cluster.
+   * After two reads, the view is at least as recent as any state that the node has seen before.
    */
   private static final int READS = 2;
 
@@ -72,24 +72,25 @@ final class DiskServerNodeFencer {
     }
   }
 
-  /** Unregisters a disk that does not become a member after all. */
+  /** Unregisters a disk that was not added to the array. */
   void dismiss(FenceableDevice disk) {
     disks.remove(disk);
   }
 
   /**
-   * Fences an incarnation of a node. After this call, each disk rejects the victim's requests
-   * before it executes any further request from this node.
+   * Fences an incarnation of a node. After this call, each disk starts rejecting the fenced node's
+   * requests before executing any further request from this node.
    *
-   * @throws IOException if that is not yet guaranteed; the message names the affected disks
+   * @throws IOException if the fence is not yet guaranteed on every disk; the message names the
+   *     affected disks
    */
   void fence(Incarnation victim) throws IOException {
     fence(Map.of(victim.node(), victim.number()), victim.toString());
   }
 
   /**
-   * Schedules the fencing of the victims without waiting. This node's further requests to a disk
-   * wait until the victims are fenced on that disk.
+   * Schedules the fencing of the given nodes, and returns without waiting. Each disk delays further
+   * requests from this node until the given nodes are fenced on that disk.
    */
   void fenceFirst(Map<Integer, Long> victims) {
     disks.forEach(disk -> disk.fenceFirst(victims));
@@ -110,9 +111,9 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences every incarnation that has ended. This repetition is needed because a disk may have been
-   * unreachable during the original fence, and the node responsible for retrying may have left
-   * since.
+   * Fences every node incarnation that has ended, including those that were fenced before. A disk
+   * may have been unreachable during the original fence, and the node responsible for the retry may
+   * have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

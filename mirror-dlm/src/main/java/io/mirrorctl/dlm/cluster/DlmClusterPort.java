@@ -48,7 +48,8 @@ final class DlmClusterPort implements ClusterPort {
   /**
    * Creates the port.
    *
-   * @param takeover recovers what departed nodes have left behind, as far as that is possible now
+   * @param takeover the callback that recovers the unfinished work of departed nodes, as far as
+   *     currently possible
    * @param rangeBytes the size of each locked range, or empty if the array does not use range locks
    */
   DlmClusterPort(
@@ -93,8 +94,8 @@ final class DlmClusterPort implements ClusterPort {
   }
 
   /**
-   * Returns the slots of the other nodes. Unless this node holds the token, the result includes the
-   * slots of nodes that are about to use the array.
+   * Returns the slots of the other nodes. The result includes the slots of nodes that are about to
+   * use the array, unless this node holds the array's token.
    */
   @Override
   public Set<Integer> otherSlots() {
@@ -168,8 +169,8 @@ final class DlmClusterPort implements ClusterPort {
   }
 
   /**
-   * Returns the lockspace setting for the redo area or the checksums, on which all nodes that start
-   * the array must agree.
+   * Returns the lockspace setting for the redo area or the checksums. All nodes that start the
+   * array must use the same setting.
    */
   static Optional<String> text(RedoUse use) {
     return switch (use) {
@@ -235,8 +236,8 @@ final class DlmClusterPort implements ClusterPort {
   }
 
   /**
-   * Sets the possible effects of writes that completed after this node's lease had expired. Must be
-   * called before the array is assembled.
+   * Sets the effects that late writes may have had. A late write is a write that completed after
+   * this node's lease had expired. Must be called before the array is assembled.
    */
   void late(PostLeaseWriteImpact effects) {
     late = Optional.of(effects);

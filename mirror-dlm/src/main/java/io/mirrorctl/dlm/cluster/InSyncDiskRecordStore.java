@@ -23,14 +23,14 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * Stores the {@link InSyncDisksRecord} of one array in ZooKeeper, and refuses starts from stale
- * disks.
+ * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. The store refuses to
+ * let the array start from stale disks.
  *
- * <p>Callers either hold the array's token or are handling a message from the token's holder. The
- * caller's ZooKeeper session has therefore seen every earlier update of the record.
+ * <p>A caller must either hold the array's token or be handling a message from the token's holder.
+ * The caller's ZooKeeper session has therefore seen every earlier update of the record.
  *
- * <p>Threading: any thread except the event loop. All methods block while ZooKeeper is unreachable,
- * and fail when the session ends.
+ * <p>Threading: any thread except the event loop. All methods block for as long as ZooKeeper is
+ * unreachable, and fail when the session ends.
  */
 final class InSyncDiskRecordStore {
   private static final System.Logger LOG = DlmLogger.of(InSyncDiskRecordStore.class);
@@ -97,9 +97,9 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records the members with which this node starts the array. The record is also marked as
-   * complete (sealed) if every node in the cluster runs a release that maintains it. The caller
-   * must hold the array's token.
+   * Records the members that this node uses to start the array. If every node in the cluster runs a
+   * release that maintains the record, this method also marks the record as complete (sealed). The
+   * caller must hold the array's token.
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -110,16 +110,16 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Marks the record as possibly incomplete until the next start. The caller does not need the
-   * array's token.
+   * Marks the record as possibly incomplete until the array is started again. The caller does not
+   * need the array's token.
    */
   void unseal() throws IOException {
     replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
   }
 
   /**
-   * Records the members. The caller holds the token. The event count can decrease, for example
-   * after a forced start.
+   * Records the in-sync members. The caller must hold the array's token. The event count can
+   * decrease, for example after a forced start.
    */
   void record(InSyncMembers members) throws IOException {
     update(members, known -> known.describes(members));
@@ -164,9 +164,9 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Decodes a record, and treats an unreadable record as missing. The unreadable record is replaced
-   * at the next update, because it would otherwise become outdated and mislead any release that can
-   * read it.
+   * Decodes a record, and treats an unreadable record as missing. The next update replaces the
+   * unreadable record. If the unreadable record were kept, it would become outdated and mislead a
+   * release that can read it.
    */
   private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
     try {

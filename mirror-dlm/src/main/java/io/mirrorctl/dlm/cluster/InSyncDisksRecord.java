@@ -19,16 +19,16 @@ import java.util.UUID;
  * failed disk, so the disk's own superblock cannot show that the disk is stale.
  *
  * <p>The record itself may be out of date: earlier releases and Linux do not update it, and
- * ZooKeeper may have been restored from a backup. The record therefore declares a disk stale only
- * if the disk's event count shows that the disk has not been re-added since it was dropped. Because
- * the record may be out of date, only {@link DegradedStartSafetyCheck} can conclude that a disk is
- * current.
+ * ZooKeeper may have been restored from a backup. The record therefore declares a dropped disk
+ * stale only if the disk has not been re-added since. The disk's event count shows whether the disk
+ * was re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck} can
+ * conclude that a disk is current.
  *
- * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
- *     at which it was in sync
+ * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
+ *     event count at which the disk was in sync
  * @param since the event count at which the set of in-sync members last changed
- * @param seal the number of cluster joins that were missing from the {@link ClusterJoinCounter}
- *     when the record was last known to be complete; empty if the record may be incomplete
+ * @param seal the number of cluster joins that the {@link ClusterJoinCounter} had missed, as of the
+ *     last time that the record was known to be complete. Empty if the record may be incomplete
  */
 record InSyncDisksRecord(
     InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
@@ -41,8 +41,9 @@ record InSyncDisksRecord(
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * The number of events by which a current member can lag behind the record. A crash can leave a
-   * member one event behind the others, and a start is recorded one event ahead of the superblocks.
+   * The maximum number of events by which an up-to-date member can lag behind the record. A crash
+   * can leave a member one event behind the other members. In addition, when the array starts, the
+   * record is one event ahead of the superblocks.
    */
   private static final int MAX_LAG = 2;
 
@@ -95,9 +96,10 @@ record InSyncDisksRecord(
 
   /**
    * Returns whether starting the array from these disks would serve stale data. The record is
-   * ignored if no disk is missing and every recorded member is below the recorded event count. In
-   * that case, either the recorded start failed or the whole array was restored from a backup. No
-   * better disk exists, so the superblocks decide.
+   * ignored if no disk is missing and every recorded member has a lower event count than the
+   * record. Lower event counts on all members mean that the recorded start failed or that the whole
+   * array was restored from a backup. No newer disk exists in either case, so the superblocks
+   * determine which disks are current.
    */
   boolean forbids(AvailableDisks disks) {
     boolean obsolete =
@@ -110,8 +112,8 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether a disk is stale, meaning that the array has continued without it although its
-   * own superblock says that it is in sync.
+   * Returns whether a disk is stale. A disk is stale if its superblock says "in sync" but the array
+   * has continued without the disk.
    *
    * @param membersMissing whether the available superblocks list members that are not available
    */
@@ -151,8 +153,8 @@ record InSyncDisksRecord(
 
   /**
    * Parses a record. Later releases may append further lines with the key {@code extension}. This
-   * release ignores unknown extensions, and omits them when it replaces the record, because it
-   * cannot keep them up to date.
+   * release ignores unknown extensions. This release cannot keep unknown extensions up to date, and
+   * therefore omits them when replacing the record.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */

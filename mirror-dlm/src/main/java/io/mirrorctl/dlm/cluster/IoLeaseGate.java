@@ -18,10 +18,10 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A gate that lets a node's I/O to the members pass only while the node's lease is valid. I/O waits
- * while the lease has expired, and fails once the node's incarnation has ended.
+ * A guard that allows a node to access the member disks only if the node's lease is valid. If the
+ * lease has expired, I/O waits for a renewal. Once the node's incarnation has ended, I/O fails.
  *
- * <p>Threading: safe to call from any thread. No lock is taken while the lease is valid.
+ * <p>Threading: safe to call from any thread. No lock is taken as long as the lease is valid.
  */
 final class IoLeaseGate implements IoLease {
   private static final System.Logger LOG = DlmLogger.of(IoLeaseGate.class);
@@ -43,14 +43,17 @@ final class IoLeaseGate implements IoLease {
   /** The number of requests, across all arrays, that have been submitted and have not completed. */
   private final AtomicInteger inFlight = new AtomicInteger();
 
-  /** The number of abandoned requests to unresponsive disks, which may still take effect. */
+  /**
+   * The number of abandoned requests to unresponsive disks. An abandoned request may still take
+   * effect.
+   */
   private final AtomicInteger leftBehind = new AtomicInteger();
 
   private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
   /**
-   * The futures that wait for the requests to drain. The thread that finds no request in flight
-   * completes and removes them. Guarded by the lock.
+   * The futures that complete when no request is in flight. The thread that finds the in-flight
+   * count at zero completes and removes the futures. Guarded by the lock.
    */
   private final List<CompletableFuture<Void>> drained = new ArrayList<>();
 
@@ -58,7 +61,7 @@ final class IoLeaseGate implements IoLease {
   private volatile String ended;
 
   /**
-   * Creates an open gate.
+   * Creates a guard that initially allows I/O.
    *
    * @param isValid returns whether the lease is valid
    */

@@ -4,14 +4,17 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A node's own durable copies of the in-sync records of its arrays. The copies reveal whether
- * ZooKeeper has been restored from a backup; see {@link DegradedStartSafetyCheck}.
+ * A node's local, durable copies of the records that list each array's in-sync disks. The copies
+ * reveal whether ZooKeeper has been restored from a backup; see {@link DegradedStartSafetyCheck}.
  *
  * <p>Threading: any thread. The array's I/O waits for {@link #save}, so that method must return
  * within a bounded time.
  */
 public interface LocalInSyncRecordStore {
-  /** A witness that stores nothing, so that the node never confirms a record. */
+  /**
+   * An implementation that stores nothing. A node with this implementation never confirms the
+   * record in ZooKeeper.
+   */
   LocalInSyncRecordStore NONE =
       new LocalInSyncRecordStore() {
         @Override

@@ -28,17 +28,19 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A handler that makes this node abandon the array within seconds when requests are waiting for a
- * disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
+ * A handler for lost connections to disk servers. If requests are waiting for a server that only
+ * other nodes can reach, the handler makes this node abandon the array within seconds
+ * (docs/protocols/array.md, A lost path).
  *
- * <p>Invariant P4: the waiting requests keep their ranges locked and are not answered until another
- * node has made the disk server terminate this node's session. As a result, no request takes effect
- * after it has been reported as failed.
+ * <p>Invariant P4: the waiting requests keep their ranges locked and receive no reply until the
+ * disk server has terminated this node's session. Another node asks the server to terminate the
+ * session. As a result, no request takes effect after it has been reported as failed.
  *
- * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed. In
- * three cases the session cannot be terminated early: the server's name is unknown on this node,
- * the server or a node runs an earlier release, or the node that holds the token is waiting for the
- * blocked requests. The requests then wait until the member counts as unresponsive.
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed. The
+ * session cannot be terminated early in three cases. First, this node may not know the server's
+ * name. Second, the server or a node may run an earlier release. Third, the node that holds the
+ * array's token may be waiting for the blocked requests. If the session cannot be terminated early,
+ * the requests wait until the member counts as unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -46,8 +48,8 @@ final class LostConnectionHandler {
   private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
 
   /**
-   * The refusal reason that a node returns for a {@link Cut} message to signal that it has
-   * terminated the session.
+   * The reply to a {@link Cut} message that confirms that the disk server session was terminated.
+   * The reply is sent as the reason of a refusal.
    */
   private static final String CUT = "cut";
 
@@ -180,8 +182,9 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Returns whether all other nodes understand the Cut message. This matters because a node halts
-   * if it has to redeliver a dead sender's message and cannot read the message.
+   * Returns whether all other nodes understand the {@code Cut} message. If the sender of a message
+   * dies, another node may have to redeliver the message, and that node halts if it cannot read the
+   * message.
    */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
@@ -194,7 +197,7 @@ final class LostConnectionHandler {
 
   /**
    * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
-   * empty list if this node would still have to wait for some member while abandoning the array.
+   * empty list if this node could not abandon the array without waiting for a member.
    */
   private static List<Confirmed> cutAll(ArrayChangeClusterLock.Held held, ArrayControl array)
       throws IOException {

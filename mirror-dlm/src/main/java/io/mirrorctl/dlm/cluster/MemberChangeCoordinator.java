@@ -30,15 +30,16 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * Coordinates changes to the set of members, so that each change takes effect on all nodes or on
- * none. The phases are hold (pause I/O), settle and resume (docs/protocols/array.md, A change of
- * members). A node that starts a change and cannot finish it halts; the other nodes treat the halt
- * as a death and recover the unfinished change.
+ * A coordinator that makes each change to the set of members take effect on all nodes or on none. A
+ * change has three phases: pause I/O (hold), settle, and resume I/O (docs/protocols/array.md, A
+ * change of members). If a node cannot finish a change that it has started, the node halts. The
+ * other nodes treat the halted node as dead and recover the unfinished change.
  */
 final class MemberChangeCoordinator {
   /**
-   * The timeout for member I/O during a change of members, which equals the time that other nodes
-   * have to reply. The timeout prevents a node whose I/O hangs from keeping the token.
+   * The timeout for disk I/O during a change of members. The timeout equals the time limit for
+   * replies from other nodes. Without the timeout, a node with hung I/O could keep the array's
+   * token.
    */
   private static final Duration LIMIT = ClusteredArrayJoiner.ANSWER_LIMIT;
 
@@ -203,7 +204,10 @@ final class MemberChangeCoordinator {
     return held.propose(new NewDisk(member.device(), member.number()));
   }
 
-  /** Runs a task while holding the token. A timeout applies, because the task may perform I/O. */
+  /**
+   * Runs a task while holding the array's token. A timeout applies, because the task may perform
+   * I/O.
+   */
   void exclusively(Work work) throws IOException {
     try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
       prepare(held);
@@ -254,9 +258,10 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on the other nodes and returns when they have no requests in flight. A node that
-   * reports an unresponsive member may still have requests in flight to that member. Such a node is
-   * asked again, because the member may have to stay in the array.
+   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
+   * that reports an unresponsive member may still have requests in flight to that member. This
+   * method queries the reporting node again, because the unresponsive member may have to stay in
+   * the array.
    */
   private static void holdOthers(
       ArrayChangeClusterLock.Held held,
@@ -273,8 +278,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees on the set of members with the other nodes. If the members to be failed turn out to be
-   * the last in-sync members, they stay in the array, and all nodes must wait for them to respond.
+   * Agrees on the set of members with the other nodes. If the failing members are the last in-sync
+   * members, those members stay in the array, and all nodes must wait until the members respond.
    */
   private Committed agree(
       ArrayChangeClusterLock.Held held, ArrayControl array, Set<Integer> failing)
@@ -298,17 +303,17 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns the given members if the array can run without them. Otherwise returns an empty set, so
-   * that the nodes keep waiting for those members.
+   * Returns the given members if the array can run without them. If the array needs the members,
+   * returns an empty set, so that the nodes keep waiting for the members.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
   }
 
   /**
-   * Records the change of members in ZooKeeper, has all nodes adopt it, and then finalizes the
-   * superblocks. I/O is paused, so no write is acknowledged before the cluster knows which disks
-   * lack that write.
+   * Records the change of members in ZooKeeper, makes all nodes adopt the change, and then
+   * finalizes the superblocks. I/O is paused, so no write is acknowledged before the cluster knows
+   * which disks lack that write.
    *
    * @return the final event count of the superblocks
    */

@@ -11,8 +11,8 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * A prober that tests the paths to members within a time limit. A probe request that hangs is
- * abandoned, and no second request is sent to the same member in the meantime.
+ * A prober that tests the paths to members within a time limit. The prober abandons a request that
+ * hangs, and sends no further request to that member until the hung request returns.
  *
  * <p>Threading: safe to call from any thread.
  */

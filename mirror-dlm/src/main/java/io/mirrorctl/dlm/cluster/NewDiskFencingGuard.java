@@ -46,7 +46,7 @@ final class NewDiskFencingGuard {
   private final IoLease lease;
   private final DiskFinder finder;
 
-  /** The searches that have exceeded the timeout, by the UUID of the disk that they look for. */
+  /** The disk searches that have exceeded the timeout, indexed by disk UUID. */
   private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
 
@@ -64,14 +64,17 @@ final class NewDiskFencingGuard {
     this.finder = finder;
   }
 
-  /** Sets the array's fence. Must be called before the first disk is admitted. */
+  /**
+   * Sets the object that fences dead nodes on the array's disks. Must be called before the first
+   * disk is admitted.
+   */
   void fencedBy(DiskServerNodeFencer guard) {
     fence = guard;
   }
 
   /**
-   * Wraps a disk so that it is accessed under the node's lease. Closing the wrapper also removes
-   * the disk from the array's fence.
+   * Wraps a disk so that every access requires a valid lease. Closing the wrapper also removes the
+   * disk from the set of disks on which dead nodes are fenced.
    */
   LeasedDevice leased(BlockDevice disk) {
     return new LeasedDevice(
@@ -131,9 +134,9 @@ final class NewDiskFencingGuard {
   }
 
   /**
-   * Searches for a disk. The timeout is short, because all nodes wait in the meantime. A search
-   * that takes longer continues in the background, and the adding node receives the result when it
-   * asks again.
+   * Searches for a disk. The timeout is short, because all nodes wait for the search. A search that
+   * exceeds the timeout continues in the background. The node that is adding the disk receives a
+   * late result by repeating its request.
    */
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();

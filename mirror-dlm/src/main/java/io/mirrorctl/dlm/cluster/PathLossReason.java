@@ -7,8 +7,8 @@ import java.util.function.IntFunction;
 /**
  * The reason why a node has abandoned an array that other nodes continue to use.
  *
- * @param disk the member that this node cannot reach, if it is a single member
- * @param reachedBy the number of the node that can reach the member, if one was asked
+ * @param disk the member that this node cannot reach, if only one member is affected
+ * @param reachedBy the number of a node that can reach the member, if this node asked another node
  * @param reason a human-readable description of what failed on this node
  */
 public record PathLossReason(Optional<String> disk, OptionalInt reachedBy, String reason) {

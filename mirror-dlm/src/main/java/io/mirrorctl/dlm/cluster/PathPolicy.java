@@ -6,11 +6,12 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * The policy for what a node does when a member of a clustered array fails on that node
- * (docs/protocols/array.md, A lost path).
+ * The policy that determines how a node reacts when a member of a clustered array fails on that
+ * node (docs/protocols/array.md, A lost path).
  *
- * @param leaves whether the other nodes are asked; if one of them can reach the member, this node
- *     stops using the array instead of failing the member for all nodes
+ * @param leaves whether this node first asks if another node can reach the member. If another node
+ *     can reach the member, this node stops using the array instead of failing the member for all
+ *     nodes
  * @param limit how long a node tries to reach a member before reporting the member as unreachable
  */
 public record PathPolicy(boolean leaves, Duration limit) {

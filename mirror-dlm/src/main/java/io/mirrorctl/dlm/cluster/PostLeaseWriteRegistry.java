@@ -9,25 +9,26 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * A record, by array, of a node's late writes. A late write is a write of an earlier incarnation
- * that completed after that incarnation's lease had expired. The affected ranges are repaired when
- * the node starts using the array again (docs/protocols/fencing.md). The record outlives
- * incarnations, but not the process.
+ * A registry of a node's late writes, grouped by array. A late write is a write that an earlier
+ * incarnation of the node issued and that completed after the incarnation's lease had expired. The
+ * node repairs the affected ranges when it starts using the array again
+ * (docs/protocols/fencing.md). The registry survives the end of an incarnation, but is lost when
+ * the process exits.
  *
- * <p>The following are not repaired:
+ * <p>The following damage is not repaired:
  *
  * <ul>
- *   <li>Late writes of a node that does not return, or whose process has exited.
- *   <li>Newer data that a late write destroyed on all members. Data is also lost if it was
- *       destroyed on one member and another node copies from that member first, during a rebuild or
- *       a takeover.
- *   <li>Late superblock writes that the node learns of after all other nodes have left. Such a
- *       write may undo a change that was made in the meantime.
- *   <li>A late write of a bitmap page to a slot that now belongs to another node, if that node
- *       checks the disk first. The page makes the disk look like an old snapshot, so the disk is
- *       failed and has to be re-added.
- *   <li>A late write to the redo area. The written data overwrites newer data if the next node in
- *       that slot dies before its first atomic write.
+ *   <li>Late writes are not repaired if the node does not return or its process has exited.
+ *   <li>Newer data is lost if a late write overwrote the data on all members. The data is also lost
+ *       if only one member was overwritten, but a rebuild or takeover on another node copies from
+ *       that member before the repair.
+ *   <li>A late superblock write is not repaired if the node detects the write only after all other
+ *       nodes have left. The late superblock write may undo a more recent change.
+ *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. If the
+ *       slot's new owner checks the disk before the repair, the page makes the disk look like an
+ *       old snapshot. The disk is then failed and has to be re-added.
+ *   <li>A late write to the redo area is not repaired. The late data overwrites newer data if the
+ *       slot's next owner dies before making its first atomic write.
  * </ul>
  *
  * <p>Threading: safe to call from any thread.

@@ -15,12 +15,12 @@ import java.util.stream.Stream;
  */
 public record ResyncOwner(int slot, Work work) {
   /**
-   * The note that a node attaches to the resync lock while it runs a check. Nodes of earlier
-   * releases attach no note.
+   * The annotation that a node attaches to the resync lock during a consistency check. Nodes of
+   * earlier releases attach no annotation.
    */
   static final Bytes CHECKS = Bytes.utf8("check");
 
-  /** The note that a node attaches to the resync lock while it computes checksums. */
+  /** The annotation that a node attaches to the resync lock during the computation of checksums. */
   static final Bytes FILLS = Bytes.utf8("checksums");
 
   /** The kind of work that a node does while it holds the resync lock. */
@@ -55,8 +55,9 @@ public record ResyncOwner(int slot, Work work) {
   }
 
   /**
-   * Returns the kind of work that a lock owner does, according to its lock note. A waiting node
-   * also has a note, because it holds the lock in null (NL) mode while it waits.
+   * Returns the kind of work that a lock owner does, based on the annotation that the owner
+   * attached to the lock. A waiting node also has an annotation, because a waiting node holds the
+   * lock in null (NL) mode.
    */
   private static Work work(LockTable.Resource lock, LockOwner owner) {
     Bytes note =

@@ -25,11 +25,11 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The permits that make this node the only node that copies data between members, and through which
- * it announces the ranges that it copies (docs/protocols/array.md, Copying). A resync holds the
- * lock {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When
- * the resyncing node's lock blocks a request for EX, that node therefore knows that a repair is
- * waiting.
+ * The source of permits to copy data between members. A permit makes this node the only node that
+ * copies, and lets the node announce the ranges being copied (docs/protocols/array.md, Copying). A
+ * resync holds the lock {@code resync} in PW mode, and the repair of a read error holds that lock
+ * in EX mode. An EX request that is blocked by the resyncing node therefore shows that node that a
+ * repair is waiting.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -38,8 +38,8 @@ final class ResyncPermits {
   static final String RESOURCE = "resync";
 
   /**
-   * The maximum size of a resync window. The limit is 1 GiB, so that one granule of the window's
-   * mask covers at most 4 MiB.
+   * The maximum size of a resync window. The limit is 1 GiB, so that one entry in the window's mask
+   * covers at most 4 MiB.
    */
   private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
@@ -64,8 +64,9 @@ final class ResyncPermits {
   private final Lock lock;
 
   /**
-   * The initial conversion of the lock to NL. Once the lock is held in NL, all later requests are
-   * conversions, which are served in order and before new requests.
+   * The initial request for the lock, in null (NL) mode. Holding the lock in NL mode makes every
+   * later request a conversion. The lock manager serves conversions in order and before new
+   * requests.
    */
   private final CompletableFuture<LockOutcome> first;
 
@@ -147,8 +148,8 @@ final class ResyncPermits {
   }
 
   /**
-   * Claims the right to request the cluster lock, which only one thread of this node has at a time.
-   * The caller must hold {@link #local}.
+   * Reserves the right to request the cluster lock. Only one thread on this node has that right at
+   * a time. The caller must hold {@link #local}.
    */
   private void take() throws IOException {
     if (stopped) {
@@ -235,8 +236,8 @@ final class ResyncPermits {
   }
 
   /**
-   * A granted permit to copy. The permit is used by one thread at a time, and is closed when no
-   * announcement is in progress.
+   * A granted permit to copy data between members. One thread at a time uses the permit. The permit
+   * must not be closed during a call to {@code announce}.
    */
   private final class Turn implements Permit {
     private final Kind kind;

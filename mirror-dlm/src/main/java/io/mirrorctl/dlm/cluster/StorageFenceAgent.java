@@ -12,8 +12,10 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * A fence agent that first fences a node at the disks that this node shares with others, and then
- * calls the operator's fence agent. Threading: safe to call from any thread.
+ * A fence agent that first fences a node on the shared disks, and then calls the operator's fence
+ * agent.
+ *
+ * <p>Threading: safe to call from any thread.
  */
 final class StorageFenceAgent implements FenceAgent {
   private static final System.Logger LOG = DlmLogger.of(StorageFenceAgent.class);
@@ -50,9 +52,9 @@ final class StorageFenceAgent implements FenceAgent {
   }
 
   /**
-   * Handles the death of a node, regardless of which node reported the death. Each disk connection
-   * of this node either fences the dead node too, or records that the fence is still pending.
-   * Returns immediately.
+   * Handles the death of a node, regardless of which node reported the death. On each of its disk
+   * connections, this node either fences the dead node or records the fence as pending. Returns
+   * immediately.
    */
   void died(Incarnation victim) {
     try {

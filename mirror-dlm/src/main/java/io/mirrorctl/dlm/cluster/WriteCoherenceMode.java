@@ -11,11 +11,11 @@ public enum WriteCoherenceMode {
    */
   CLIENTS,
   /**
-   * Locks on ranges of the array serialize the requests of all nodes, and each request takes effect
-   * between its start and its response. Multi-block requests from the same node are ordered
-   * relative to each other only block by block. Moving a lock to another node costs one or two
-   * ZooKeeper commits. A lock moves whenever a different node writes to a range, or reads a range
-   * that another node has written.
+   * Locks on ranges of the array serialize the requests of all nodes. Each request takes effect
+   * between its start and its response. Two multi-block requests from the same node are ordered for
+   * each block separately, not as a whole. Moving a lock to another node costs one or two ZooKeeper
+   * commits. A lock moves whenever a different node writes to a range, or reads a range that
+   * another node has written.
    */
   RANGE_LOCKS
 }

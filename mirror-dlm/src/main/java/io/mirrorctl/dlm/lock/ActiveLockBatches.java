@@ -25,12 +25,18 @@ final class ActiveLockBatches {
     this.member = member;
   }
 
-  /** Starts a run of the given steps. Any thread may call this method. */
+  /**
+   * Starts executing the given steps as one batch of lock operations. Any thread may call this
+   * method.
+   */
   CompletableFuture<RunOutcome> ask(List<Step> steps) {
     return ask(List.copyOf(steps), false);
   }
 
-  /** Starts a run for a single lock, which may be cached when it is later released. */
+  /**
+   * Starts a batch of lock operations for a single lock. When the lock is later released, this node
+   * may cache it.
+   */
   CompletableFuture<RunOutcome> ask(HeldLock lock, LockRequest request) {
     return ask(List.of(new Step(lock, request)), true);
   }
@@ -106,8 +112,8 @@ final class ActiveLockBatches {
   }
 
   /**
-   * Ends each run as soon as the run's in-flight commit has completed. Calls {@code then} when no
-   * run is left.
+   * Ends each batch of lock operations as soon as the batch's in-flight commit has completed. Calls
+   * {@code then} when no batch is left.
    */
   void abandon(LockOutcome with, Runnable then) {
     List.copyOf(runs).forEach(run -> run.abandon(with));
@@ -123,7 +129,7 @@ final class ActiveLockBatches {
     }
   }
 
-  /** Ends all runs immediately. */
+  /** Ends all batches of lock operations immediately. */
   void end(LockOutcome with) {
     List.copyOf(runs).forEach(run -> run.end(with));
   }

@@ -7,7 +7,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A lockspace as an application sees it. Callbacks run outside the loop, and a lock request is
+ * The application's view of a lockspace. Callbacks run outside the event loop. A lock request is
  * withdrawn when its future is cancelled or times out.
  */
 public final class ApplicationLockspace implements Lockspace {

@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * A callback that is notified when the mode of a lock blocks another owner's request, including a
- * request that was queued before the grant. The callback is called again when a stronger mode is
- * requested. A call may be late, cover several requests, or refer to a request that has been
- * withdrawn. The callback may make lock requests.
+ * A callback that notifies a lock's holder when the lock blocks another owner's request. The holder
+ * is also notified of requests that were queued before the holder got the lock. The callback is
+ * called again when a stronger mode is requested. A call may arrive late, may cover several
+ * requests, or may refer to a request that has been withdrawn. The callback may make lock requests.
  */
 @FunctionalInterface
 public interface BlockingCallback {

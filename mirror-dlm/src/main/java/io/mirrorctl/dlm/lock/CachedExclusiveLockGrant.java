@@ -6,23 +6,23 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. While
- * the cache is open, the stored lock record shows this node in EX and no waiters. Any thread may
- * then acquire and release the lock locally. To the other nodes, the lock appears to be held
- * continuously.
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. When
+ * the cache is open, the stored lock record shows that this node holds EX and that no node is
+ * waiting. With an open cache, any thread may acquire and release the lock locally. To the other
+ * nodes, the lock appears to be held continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
- * methods run on the event loop. The lock's mode changes outside the event loop only while the
- * cache is open.
+ * methods run on the event loop. Other threads can change the lock's mode only when the cache is
+ * open.
  */
 final class CachedExclusiveLockGrant {
   /**
-   * The maximum time between releasing and reacquiring a lock that makes the lock eligible for
-   * caching at its next release.
+   * The time within which a released lock must be reacquired to qualify for caching. A qualifying
+   * lock may be cached at its next release.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
-  /** A value outside the range of versions. */
+  /** A placeholder for "no version", which never equals a real version of a lock record. */
   private static final long NEVER = Long.MIN_VALUE;
 
   private final HeldLock lock;
@@ -31,16 +31,16 @@ final class CachedExclusiveLockGrant {
   private long request;
 
   /**
-   * The version of the lock record in which this node released EX. {@code releasedMillis} holds the
-   * time of the release.
+   * The version that the lock record had just after this node released its exclusive (EX) lock.
+   * {@code releasedMillis} holds the time of the release.
    */
   private long releasedVersion = NEVER;
 
   private long releasedMillis;
 
   /**
-   * The version of the lock record after this node last obtained a grant or returned a cached
-   * grant.
+   * The version that the lock record had just after this node last obtained a grant or gave up a
+   * cached grant.
    */
   private long version = NEVER;
 
@@ -88,15 +88,18 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Closes the cache because the next request will use the stored lock record. No local conversion
-   * is possible until that request has reached the event loop.
+   * Closes the cache because the next request will use the stored lock record. The lock cannot be
+   * converted locally until the next request has reached the event loop.
    */
   synchronized void leave() {
     left++;
     open = false;
   }
 
-  /** Records that the request announced by {@link #leave} has reached the loop. */
+  /**
+   * Records that a request has reached the event loop. An earlier call to {@link #leave} announced
+   * the request.
+   */
   synchronized void arrived() {
     left--;
   }
@@ -132,8 +135,8 @@ final class CachedExclusiveLockGrant {
    *
    * @param now the version of the lock record
    * @return the grant to report. If no other node has changed the record since this node's last
-   *     grant, the new grant number is the previous number plus one. The remaining numbers up to
-   *     the record's own grant number are then available for local grants
+   *     grant, the new grant number is the previous number plus one. Local grants may use the
+   *     unused numbers up to the grant number in the lock record
    */
   synchronized Grant granted(long by, Grant grant, int now) {
     boolean byThisNode = now == written;
@@ -183,8 +186,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether this node is reacquiring, or has reacquired, a lock that it released recently
-   * and that no other node has held since.
+   * Returns whether the lock's current or pending acquisition is a quick reacquisition. That means
+   * that this node released the lock recently, and no other node has held the lock since.
    */
   boolean isReacquired() {
     return again;
@@ -196,7 +199,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that this node's commit has returned the cached grant, or has marked the lock as in
+   * Records that a commit by this node has given up the cached grant, or has marked the lock as in
    * use.
    */
   void recordReturned() {

@@ -13,11 +13,11 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * This node's cached copy of one store entry, together with whether the copy may be stale. Each
- * change notification raises the minimum version that the stored entry can have, and the copy is
- * stale if its version is lower. This node knows the versions that its own commits produce, so
- * those commits require no read. A deleted and recreated entry starts again at version 0; see
- * {@link LockRecordCleaner}.
+ * This node's cached copy of one store entry. The cache also tracks whether the copy may be stale.
+ * Each change notification raises the minimum version that the stored entry can have. The copy is
+ * stale if its version is below that minimum. This node need not reread the entry after its own
+ * commits, because it knows which versions they produce. If an entry is deleted and recreated, its
+ * version starts again at 0; see {@link LockRecordCleaner}.
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */
@@ -109,7 +109,7 @@ final class CachedStoreEntry<T> {
     invalidations++;
   }
 
-  /** Records the content that this node's commit has written. */
+  /** Updates the cache with the content that this node has just committed. */
   void wrote(T next) {
     writes++;
     content = next;

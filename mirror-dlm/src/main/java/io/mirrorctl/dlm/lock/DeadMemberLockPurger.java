@@ -14,10 +14,11 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Purges the locks of dead members. A purge has three steps: freeze the lockspace by committing a
- * new view, rewrite the lock records that contain dead members, and thaw the lockspace. The member
- * that freezes the lockspace performs the remaining steps immediately. Another member takes over
- * the purge if the view stays unchanged for too long. Every step is idempotent.
+ * The component that purges the locks of dead members. A purge has three steps: freeze the
+ * lockspace by committing a new view, rewrite the lock records that contain dead members, and thaw
+ * the lockspace. The member that freezes the lockspace performs the remaining steps immediately.
+ * Another member takes over the purge if the view stays unchanged for too long. Every step is
+ * idempotent.
  */
 final class DeadMemberLockPurger {
   private static final int BATCH = 32;
@@ -169,10 +170,11 @@ final class DeadMemberLockPurger {
   }
 
   /**
-   * Commits the operations, preceded by the check of this node's membership.
+   * Commits the operations, after adding a check of this node's membership in front of them.
    *
-   * @param ops the operations, the first of which concerns the view
-   * @param again runs if the outcome is unknown, or a record has changed since it was read
+   * @param ops the operations; the first one must concern the view
+   * @param again runs if the commit's outcome is not known, or if a record has changed since it was
+   *     read
    */
   private void commit(int version, List<StoreOp> ops, Runnable done, Runnable again) {
     List<StoreOp> all = new ArrayList<>();

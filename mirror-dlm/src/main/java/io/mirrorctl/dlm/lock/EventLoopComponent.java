@@ -72,7 +72,10 @@ abstract class EventLoopComponent {
     }
   }
 
-  /** Continues with the result of a read, unless the component has ended by then. */
+  /**
+   * Passes the result of a read to a callback, unless the component has ended before the result
+   * arrives.
+   */
   final <T> void onResult(CompletableFuture<T> future, Consumer<T> then) {
     onResult(
         future,
@@ -83,9 +86,10 @@ abstract class EventLoopComponent {
   }
 
   /**
-   * Continues with the result of a commit, unless the component has ended by then.
+   * Passes the result of a commit to a callback, unless the component has ended before the result
+   * arrives.
    *
-   * @param unknown runs if it is unknown whether the commit was applied
+   * @param unknown runs if this node cannot tell whether the commit was applied
    */
   final <T> void onResult(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
     BackgroundTasks.onCompletion(
@@ -103,13 +107,14 @@ abstract class EventLoopComponent {
   }
 
   /**
-   * Commits operations, and continues with the result unless the component has ended by then.
+   * Commits operations and passes the result to a callback. No callback runs if the component has
+   * ended before the result arrives.
    *
-   * @param ops the operations, the first of which is the check of this node's membership
-   * @param what describes the commit in the message if that check fails, as in "leaving lockspace
-   *     a"
-   * @param refused called if another operation fails
-   * @param unknown runs if it is unknown whether the commit was applied
+   * @param ops the operations; the first one checks this node's membership
+   * @param what describes the commit, as in "leaving lockspace a"; used in the message if the
+   *     membership check fails
+   * @param refused called if any other operation fails
+   * @param unknown runs if this node cannot tell whether the commit was applied
    */
   final void commit(
       List<StoreOp> ops,
@@ -131,8 +136,8 @@ abstract class EventLoopComponent {
   }
 
   /**
-   * Reads several entries concurrently, and continues with a map of them by name, in the same
-   * order.
+   * Reads several entries concurrently, and passes them to a callback as a map from name to entry.
+   * The map has the same order as the given names.
    */
   final void readAll(
       List<String> names,

@@ -8,10 +8,10 @@ import java.util.Map;
  *
  * @param value the value block, including any write by this request
  * @param generation the generation of the lockspace's view
- * @param version a fencing token, which increases with every change of the resource. A receiver
- *     that rejects tokens lower than the highest it has seen is safe from late requests of earlier
- *     holders.
- * @param notes the notes of the other owners, by slot
+ * @param version a fencing token, which increases with every change of the resource. A receiver can
+ *     remember the highest token that it has seen and reject lower tokens. Rejecting lower tokens
+ *     protects the receiver from late requests of earlier lock holders.
+ * @param notes the notes that the other owners attached to their requests, by slot
  */
 public record Grant(
     LockMode mode, ValueBlock value, long generation, long version, Map<Integer, Bytes> notes) {

@@ -76,7 +76,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Returns the mode that was last granted, regardless of the lease and of any mode that the node
+   * Returns the mode that was last granted. The result ignores the lease and any mode that the node
    * has cached.
    */
   Optional<LockMode> mode() {
@@ -216,8 +216,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Returns the record as it would be if this node had not cached the lock. The next request is
-   * based on this record.
+   * Returns the lock record as it would be if this node had not cached the lock. The lock's next
+   * request is based on the returned record.
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
@@ -232,7 +232,7 @@ final class HeldLock implements Lock {
         : now;
   }
 
-  /** Records that this node's commit has changed the record. */
+  /** Updates the cached lock record after this node has committed a change to it. */
   void wrote(LockRecord next) {
     LockRecord before = record.content();
     record.wrote(next);
@@ -240,8 +240,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Sets whether a commit is in flight that gives back the cached grant, by writing the mode that
-   * is actually in use to the record.
+   * Sets whether a commit that releases the cached grant is in flight. That commit updates the lock
+   * record to show the mode that is actually in use.
    */
   void givesBack(boolean now) {
     givesBack = now;
@@ -270,8 +270,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Records that the given request was granted, so that this node treats the mode as held from now
-   * on.
+   * Records that the given request was granted. From now on, this node treats the mode as held.
    *
    * @return the grant to report
    */
@@ -283,7 +282,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Re-enables the blocking callback. Called when there are no waiters and the next grant will
+   * Re-enables the blocking callback. Called when the lock has no waiters and its next grant will
    * bypass the event loop.
    */
   void rearmBlockingCallback() {
@@ -298,9 +297,10 @@ final class HeldLock implements Lock {
 
   /**
    * Drops the watch on the lock record unless the watch is needed. A lock without a blocking
-   * callback needs a watch only while it is queued or while other owners may be waiting for it. In
-   * the second case, the watch tells the holder who is queued, so that the holder can release the
-   * lock in one commit. PW and EX have a single holder, so a change does not wake many nodes.
+   * callback needs a watch only if the lock is queued or other owners may be waiting for it. If
+   * other owners may be waiting, the watch tells the holder which owners are queued, so that the
+   * holder can release the lock in one commit. PW and EX have a single holder, so a change to the
+   * record does not wake many nodes.
    */
   private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -361,8 +361,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Evaluates the cached record if it is current. If the cached record is outdated, rereads it when
-   * the change can affect this lock.
+   * Evaluates the cached lock record if it is current. If the cached record is outdated and the
+   * change can affect this lock, rereads the record.
    */
   void follow() {
     if (isCommitting() || closed) {

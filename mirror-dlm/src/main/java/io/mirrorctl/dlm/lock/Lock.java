@@ -19,10 +19,11 @@ public interface Lock {
   String resource();
 
   /**
-   * Returns the mode that is held. An upgrade takes effect when it is granted, and a downgrade when
-   * it is requested. The result is empty once the lock is being unlocked or the node leaves the
-   * lockspace, and while the node's lease is expired. The returned mode can be relied on for the
-   * duration of {@link io.mirrorctl.dlm.member.Lease#remaining()}.
+   * Returns the mode that is held. An upgrade takes effect when it is granted. A downgrade takes
+   * effect as soon as it is requested. The result is empty once the lock is being unlocked or the
+   * node leaves the lockspace. The result is also empty as long as the node's lease is expired. The
+   * caller can rely on the returned mode for the duration of {@link
+   * io.mirrorctl.dlm.member.Lease#remaining()}.
    */
   Optional<LockMode> granted();
 
@@ -33,14 +34,14 @@ public interface Lock {
 
   /**
    * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a
-   * value block in a conversion that does not permit it.
+   * value block but the conversion does not permit a write.
    *
-   * <p>In a lockspace from {@code LockManager}, {@code cancel} and {@code orTimeout} on the
-   * returned future withdraw the request, and the next request may follow immediately. If the
-   * request was granted before it could be withdrawn, the lock returns to its previous mode. A lock
-   * that had no previous mode returns to NL, and a lock that was converted between CW and PR
-   * returns to CR. A downgrade always completes. A timeout of {@code get} or of a derived future
-   * does not withdraw the request.
+   * <p>In a lockspace from {@code LockManager}, the caller can withdraw the request by calling
+   * {@code cancel} or {@code orTimeout} on the returned future. The next request may follow a
+   * withdrawal immediately. If the request was granted before it could be withdrawn, the lock
+   * returns to its previous mode. When a grant is undone, a lock that had no previous mode returns
+   * to NL, and a lock that was converted between CW and PR returns to CR. A downgrade always
+   * completes. The request is not withdrawn if {@code get} or a derived future times out.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 
@@ -57,7 +58,7 @@ public interface Lock {
   /**
    * Reads the current value block, regardless of this lock's mode. The future fails with {@link
    * io.mirrorctl.dlm.store.StoreException} if the lock is unlocked or the node leaves the lockspace
-   * first.
+   * before the read completes.
    */
   CompletableFuture<ValueBlock> read();
 

@@ -9,11 +9,12 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The cache of locks that stay with this node after they are released, if caching was enabled
- * ({@link Lockspace#keepLocks}). The record of a cached lock keeps showing EX, so no other node can
- * acquire the lock. A node that wants a cached lock queues for it as for any held lock. This node
- * then gives the lock back, by writing the mode that it actually uses to the record. This node also
- * gives back a cached lock that it has not acquired for a while.
+ * The cache of locks that this node keeps after their users have released them. The cache is used
+ * only if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps
+ * showing EX, so no other node can acquire the lock. If another node wants a cached lock, that node
+ * queues as it would for any held lock. When another node queues, this node gives the lock back: it
+ * updates the lock record to show the mode that is actually in use. This node also gives back a
+ * cached lock that it has not acquired for some time.
  */
 final class LockCache {
   /** The maximum number of cached locks, each of which costs a watch. */
@@ -47,7 +48,8 @@ final class LockCache {
   }
 
   /**
-   * Disables local conversions of all cached locks until their records have been evaluated again.
+   * Disables local conversions (conversions without a commit) for all cached locks, until their
+   * records have been evaluated again.
    */
   void close() {
     kept.forEach(lock -> lock.kept().close());
@@ -96,7 +98,10 @@ final class LockCache {
     }
   }
 
-  /** Removes a lock that has been closed, or whose record shows that it is not cached. */
+  /**
+   * Removes a lock from the cache. Used when the lock has been closed, or when its record shows
+   * that the lock is not cached.
+   */
   void forget(HeldLock lock) {
     lock.kept().close();
     kept.remove(lock);
@@ -122,9 +127,10 @@ final class LockCache {
 
   /**
    * Returns whether the lock may be converted locally, without a commit. Local conversions are not
-   * allowed if the record has a value or a note. This rule ensures that other nodes always see a
-   * written value, that no note is missed, and that a value is never invalidated by the death of a
-   * node that has released the lock.
+   * allowed if the lock record contains a value block or an owner's note. Because of this
+   * restriction, other nodes always see a written value, and no note is missed. The restriction
+   * also ensures that a node's death never invalidates a value after the node has released the
+   * lock.
    */
   private boolean mayOpen(HeldLock lock, LockRecord record) {
     boolean plain =

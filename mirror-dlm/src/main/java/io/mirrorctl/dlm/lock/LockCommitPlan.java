@@ -71,8 +71,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the lock has no waiters and may merely be cached by a holder that no longer
-   * uses it.
+   * Returns whether the lock has no waiters and might be cached by a holder that no longer uses it.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
     return LockRequestIdFlags.mayBeUnused(record, member.owner())
@@ -105,8 +104,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the note that this node had in the record before it queued a probe to learn whether the
-   * lock is in use.
+   * Returns this node's note from the lock record, as it was before this node queued a probe. A
+   * probe is a request that only tests whether the lock is in use.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -181,9 +180,10 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the reread records show that this commit succeeded although its response was
-   * lost. Checking one record is enough, because the commit is atomic and this owner cannot have
-   * made a later commit. A commit that consists only of checks leaves no evidence, and is repeated.
+   * Returns whether this commit succeeded although its response was lost. The answer comes from
+   * rereading the lock records. Checking one record is enough, because the commit is atomic and
+   * this owner cannot have made a later commit. If a commit contains only checks, it changes no
+   * record, so this node repeats the commit.
    */
   boolean wasApplied() {
     if (lastWork.isEmpty()) {

@@ -14,8 +14,8 @@ final class LockConflicts {
   record Wanted(LockMode mode, LockOwner owner, long request) {}
 
   /**
-   * Returns the strongest request that the given owner's granted mode blocks. If several requests
-   * are equally strong, returns the first.
+   * Returns the strongest waiting request that is blocked by the given owner's granted mode. If
+   * several requests are equally strong, returns the first.
    */
   static Optional<Wanted> strongestBlockedBy(LockOwner owner, LockRecord record) {
     Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());

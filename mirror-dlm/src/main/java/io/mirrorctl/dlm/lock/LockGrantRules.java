@@ -210,8 +210,8 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether the held mode blocks another owner's queued conversion. If so, the holder's own
-   * conversion would deadlock if it queued behind that conversion.
+   * Returns whether the held mode blocks another owner's queued conversion. A holder that blocks a
+   * queued conversion would deadlock if it queued its own conversion behind the blocked one.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

@@ -14,14 +14,14 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A batch of lock operations that is retried until all are granted or one fails. The commit is
- * computed from the cached records, and is recomputed whenever a record, the view or the connection
- * turns out to have changed.
+ * A batch of lock operations that is retried until all are granted or one fails. The batch computes
+ * its commit from the cached lock records. The batch recomputes the commit whenever it detects a
+ * change in a record, the view or the connection.
  */
 final class LockOperationBatch {
   /**
-   * The number of consecutive refusals that are retried immediately. After more refusals, a random
-   * delay keeps the nodes from retrying in lockstep.
+   * The maximum number of consecutive refusals that are retried immediately. Further retries wait
+   * for a random delay, so that the nodes do not retry in lockstep.
    */
   private static final int MAX_IMMEDIATE_RETRIES = 8;
 
@@ -108,7 +108,7 @@ final class LockOperationBatch {
 
   /**
    * Withdraws a probe, which is a request that was queued only to learn whether the lock is in use.
-   * The run then ends with {@link LockOutcome.Busy}.
+   * After the withdrawal, the batch ends with {@link LockOutcome.Busy}.
    */
   private void withdrawIfBusy(long asked) {
     if (queued
@@ -124,7 +124,7 @@ final class LockOperationBatch {
     return works.getFirst().op() instanceof LockRecordOperation.Unlock;
   }
 
-  /** Ends the run once any commit in flight has completed. */
+  /** Ends the batch. If a commit is in flight, the batch ends after that commit has completed. */
   void abandon(LockOutcome with) {
     abandoned = Optional.of(with);
     if (committing.isEmpty()) {
@@ -273,8 +273,8 @@ final class LockOperationBatch {
   }
 
   /**
-   * Records new grants. A lock that was granted a mode keeps its watch if it is already waiting for
-   * its next mode.
+   * Records new grants. If a newly granted lock is already waiting for another mode, the lock keeps
+   * its watch.
    */
   private void granted(List<Grant> now) {
     int first = next;

@@ -16,8 +16,8 @@ public sealed interface LockOutcome {
   record Cancelled() implements LockOutcome {}
 
   /**
-   * The request was refused because it would deadlock: it would have to queue behind a conversion
-   * that this lock's current mode blocks. Nothing has changed.
+   * The request was refused because it would deadlock. The request would have to queue behind
+   * another conversion, and this lock's current mode blocks that conversion. Nothing has changed.
    */
   record Deadlock() implements LockOutcome {}
 

@@ -14,8 +14,7 @@ import java.util.Optional;
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /**
-   * The number of node joins and departures after which a record no longer has to report that its
-   * holder died.
+   * How long a lock record must report that its holder died, measured in node joins and departures.
    */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 
@@ -79,9 +78,10 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
   }
 
   /**
-   * Returns whether the record is equivalent to a missing record, because it has no holders or
-   * waiters and no value was ever written. A record that reports a holder's death to later holders
-   * is kept for a long time.
+   * Returns whether the record can be deleted because it is equivalent to a missing record. A
+   * record is equivalent to a missing one if it has no holders or waiters and no value was ever
+   * written. If a holder died, the record is kept for a long time so that later holders learn of
+   * the death.
    *
    * @param now the generation of the lockspace's view
    */

@@ -18,22 +18,23 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * The background cleaner of lock records. The cleaner deletes records that carry no information, if
- * deletion was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is
- * close to overflowing. Each member cleans the records that it was the last to use, after a delay
- * and in batches. The member in the first slot checks all records once, on behalf of members that
- * could not clean their own records.
+ * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
+ * the cleaner deletes records that carry no information. The cleaner also recreates a record if its
+ * version is close to overflowing. Each record is cleaned by the member that used it last, after a
+ * delay and in batches. The member in the first slot checks all records once, on behalf of members
+ * that could not clean their own records.
  *
- * <p>A recreated record's version starts again at 0. Each deletion therefore also changes the view
- * and the {@link GrantNumberBaseCodec}. Every lock commit checks the version of the view. A changed
- * {@link GrantNumberBaseCodec} tells all members that their cached records may be copies of deleted
- * records. No record is deleted while any member lacks support for deletions ({@link
- * Standing#awareness}). If a member without that support joins later, its grant numbers may be
- * lower than earlier numbers.
+ * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also
+ * changes the view and the grant number base ({@link GrantNumberBaseCodec}). Every lock commit
+ * checks the version of the view. A change of the grant number base tells all members that their
+ * cached records may be copies of deleted records. The cleaner deletes records only if every member
+ * supports deletions ({@link Standing#awareness}). If a member that does not support deletions
+ * joins later, its grant numbers may be lower than earlier numbers.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A temporary tombstone for each deleted record would make such confusion rarer but would
- * not eliminate it, because a member may be paused for longer than the tombstone exists.
+ * original. A temporary tombstone for each deleted record would make it less likely that a commit
+ * mistakes a recreated record for the original. A tombstone would not eliminate the risk, because a
+ * member may be paused for longer than the tombstone exists.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -54,15 +55,16 @@ final class LockRecordCleaner {
   private static final long RESERVED_NUMBERS = 1L << 30;
 
   /**
-   * The delay between two cleanups, multiplied by the number of members. Each cleanup makes all
-   * other members reread their records, so cleanups run less often in a larger lockspace.
+   * The delay between two cleanups, per member: the actual delay is this value times the number of
+   * members. Each cleanup makes all other members reread their records, so cleanups run less often
+   * in a larger lockspace.
    */
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, multiplied by the number of members. This
-   * delay is shorter than the delay between cleanups, because a program is waiting for the
-   * reservation.
+   * The delay between two reservations of grant numbers, per member: the actual delay is this value
+   * times the number of members. This delay is shorter than the delay between cleanups, because a
+   * program is waiting for the reservation.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -75,8 +77,9 @@ final class LockRecordCleaner {
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
-   * The resources whose records were written again while a cleanup pass was examining them. The
-   * pass may have read the earlier record, so the next pass examines these resources again.
+   * The resources whose records were rewritten during a cleanup pass that was examining them. The
+   * cleanup pass may have read an outdated record, so the following pass examines these resources
+   * again.
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
@@ -102,7 +105,9 @@ final class LockRecordCleaner {
     }
   }
 
-  /** Notes that a record was written, which may have made it removable. */
+  /**
+   * Reports to the cleaner that a record was written. The write may have made the record removable.
+   */
   void wrote(String resource, LockRecord record, int version) {
     if (isRemovable(record) || needsRecreation(version)) {
       if (working && unused.contains(resource)) {
@@ -126,14 +131,17 @@ final class LockRecordCleaner {
         && EntryVersionArithmetic.changes(version) >= MAX_CHANGES;
   }
 
-  /** Returns whether all members are known to apply the {@link GrantNumberBaseCodec}. */
+  /**
+   * Returns whether all members are known to add the grant number base ({@link
+   * GrantNumberBaseCodec}) to their grant numbers.
+   */
   boolean allMembersUseNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
 
   /**
-   * Reserves a gap in the grant numbers as soon as possible. The holder of each lock can then use
-   * the numbers between its last grant and the next grant to another node.
+   * Reserves a range of grant numbers as soon as possible. After the reservation, each lock holder
+   * can use the numbers between its own last grant and the next grant to another node.
    */
   void reserveNumbers() {
     if (!reservationRequested && last.isEmpty()) {
@@ -161,10 +169,7 @@ final class LockRecordCleaner {
     arm(Duration.ZERO);
   }
 
-  /**
-   * Deletes the records that this node was the last to use, if possible, and then runs the
-   * continuation.
-   */
+  /** Deletes the records that this node used last, if possible, and then runs the continuation. */
   void finish(Runnable then) {
     stop();
     all = false;

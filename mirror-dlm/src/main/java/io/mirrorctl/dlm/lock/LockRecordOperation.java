@@ -18,13 +18,16 @@ sealed interface LockRecordOperation {
     }
   }
 
-  /** Cancels the queued request. The note of a conversion stays in the entry. */
+  /**
+   * Cancels the queued request. If the request is a conversion, its note stays in the owner's
+   * entry.
+   */
   record Cancel() implements LockRecordOperation {}
 
   /**
    * Withdraws a request that was queued only to learn whether the lock is in use.
    *
-   * @param note the note to restore after a conversion, which is the note from before the request
+   * @param note the owner's note from before the request; restored if the request was a conversion
    */
   record Withdraw(Bytes note) implements LockRecordOperation {}
 

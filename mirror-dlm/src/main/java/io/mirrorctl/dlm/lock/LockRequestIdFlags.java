@@ -16,8 +16,8 @@ final class LockRequestIdFlags {
   private static final long MAY_BE_KEPT = 1L << 62;
 
   /**
-   * The flag for a request that does not wait. Such a request stays queued only until the lock is
-   * known to be in use.
+   * The flag for a request that does not wait. A request with this flag stays queued only until its
+   * owner learns that the lock is in use.
    */
   private static final long DOES_NOT_WAIT = 1L << 61;
 

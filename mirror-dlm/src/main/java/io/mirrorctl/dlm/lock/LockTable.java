@@ -24,10 +24,10 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
   }
 
   /**
-   * A mode that an owner holds, including an owner that is waiting for a conversion.
+   * A mode that an owner holds. The owner may also be waiting for a conversion.
    *
-   * @param since the time of the owner's request, or of the grant if the request had to wait,
-   *     according to the clock of the node that committed it
+   * @param since the time of the owner's request, or the time of the grant if the request had to
+   *     wait. The time comes from the clock of the node that committed the change
    */
   public record Held(LockOwner owner, LockMode mode, Instant since, Bytes note) {}
 

@@ -20,7 +20,10 @@ import java.util.concurrent.CompletableFuture;
  * LockOutcome.Halted}.
  */
 public interface Lockspace {
-  /** The services that a lockspace needs, which all belong to one session and incarnation. */
+  /**
+   * The services that a lockspace needs. All of the services belong to the same session and the
+   * same incarnation of the node.
+   */
   record Node(Store store, Loop loop, Env env, Standing standing) {}
 
   /** The way in which a member leaves. */
@@ -28,8 +31,8 @@ public interface Lockspace {
     /** The member leaves no unfinished work, so its slot becomes free. */
     CLEAN,
     /**
-     * The member's slot waits for a takeover, as after a death, but without a purge or a slot
-     * callback.
+     * The member's slot waits for a takeover, like the slot of a dead member. However, no locks are
+     * purged and the {@code slot} callback is not called.
      */
     NEEDS_TAKEOVER
   }
@@ -60,16 +63,16 @@ public interface Lockspace {
   LockspaceView view();
 
   /**
-   * Completes when {@link #view} includes all changes before this call, or when this node is no
-   * longer a member.
+   * Returns a future that completes when {@link #view} includes all changes made before this call.
+   * The future also completes when this node is no longer a member.
    */
   default CompletableFuture<Void> catchUp() {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }
 
   /**
-   * Creates a lock without a blocking callback. Such a lock watches its record in the store only
-   * under contention.
+   * Creates a lock that has no blocking callback. The lock watches its record in the store only
+   * when the lock is contended.
    */
   Lock lock(String resource);
 
@@ -82,14 +85,14 @@ public interface Lockspace {
   Lock lock(String resource, BlockingCallback blocking);
 
   /**
-   * Submits several requests in order, each after the previous one is granted. Up to 32 steps share
-   * a commit, and a lock may appear in several steps. The run ends at the first step that is not
-   * granted, and earlier grants remain.
+   * Submits several lock requests (steps) in order. Each step starts when the previous step has
+   * been granted. Up to 32 steps share a commit, and a lock may appear in several steps. The
+   * sequence stops at the first step that is not granted, and the earlier grants remain in effect.
    *
-   * <p>{@link Lock#cancel} on any of the locks ends the run. Cancelling the future also undoes
-   * earlier upgrades, as in {@link Lock#convert(LockRequest)}. If any step is invalid, the future
-   * fails with {@link IllegalStateException} or {@link IllegalArgumentException}, and nothing
-   * changes.
+   * <p>Calling {@link Lock#cancel} on any of the locks stops the sequence. Cancelling the future
+   * also undoes earlier upgrades, as in {@link Lock#convert(LockRequest)}. If any step is invalid,
+   * the future fails with {@link IllegalStateException} or {@link IllegalArgumentException}, and
+   * nothing changes.
    */
   CompletableFuture<RunOutcome> run(List<Step> steps);
 
@@ -107,11 +110,11 @@ public interface Lockspace {
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
 
   /**
-   * Changes a lockspace parameter that joining nodes must match. The parameter is not changed if
-   * other nodes have already joined.
+   * Changes a lockspace parameter, unless other nodes have already joined. Nodes that join later
+   * must have the same value for the parameter.
    *
    * @param text the parameter's value; empty to remove the parameter
-   * @return whether the parameter now has that value
+   * @return whether the parameter now has the given value
    */
   default CompletableFuture<Boolean> agree(String parameter, Optional<String> text) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
@@ -119,8 +122,8 @@ public interface Lockspace {
 
   /**
    * Changes a parameter like {@link #agree}, even if other nodes have joined. The existing members
-   * are not notified, so the caller must ensure that they can work with nodes that join with the
-   * new value.
+   * are not notified. The caller must ensure that the existing members are compatible with new
+   * members that use the new value.
    *
    * @return whether the change was made; false if this node is no longer a member
    */
@@ -129,18 +132,19 @@ public interface Lockspace {
   }
 
   /**
-   * Enables the background deletion of records that have no owners and a zero value block. The
-   * deletion does not affect later locks on these resources.
+   * Enables the background deletion of unused lock records. A record is unused if it has no owners
+   * and its value block is zero. Deleting a record does not affect later locks on the same
+   * resource.
    */
   default void removeUnused() {}
 
   /**
    * Allows this node to retain a lock that it repeatedly converts between EX and NL. Conversions of
    * a retained lock need no commit, until another node requests the lock or the lock becomes idle.
-   * Other nodes see a retained lock as held in EX, so its value block becomes invalid if this node
-   * dies.
+   * To other nodes, a retained lock appears to be held in EX. The value block of a retained lock
+   * therefore becomes invalid if this node dies.
    *
-   * <p>Only locks with a zero value block and no notes are retained.
+   * <p>A lock is retained only if its value block is zero and it has no notes attached.
    */
   default void keepLocks() {}
 

@@ -78,9 +78,9 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the view that results from the join. A refusal takes effect only after the store has
-   * confirmed that the cached view is current. Otherwise, this node could be refused because of a
-   * member that has already left.
+   * Returns the view that results from the join. If the join is refused, the store must first
+   * confirm that the cached view is current. With a stale view, this node could be refused because
+   * of a member that has already left.
    */
   private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -104,8 +104,8 @@ final class LockspaceJoin {
 
   /**
    * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
-   * a takeover, the lockspace has no member that could take them over. In that case, this node gets
-   * slot 0 and inherits the unfinished work of the slot's previous member.
+   * a takeover, no member is left to perform one, so this node gets slot 0. In that case, this node
+   * inherits the unfinished work of the slot's previous member.
    */
   private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
     OptionalInt free = now.lowestFree();

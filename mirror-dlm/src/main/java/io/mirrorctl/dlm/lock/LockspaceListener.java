@@ -1,18 +1,19 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * A listener that is notified when members join or leave a lockspace. Every member receives the
- * same events in the same order, starting with the generation in which it joined. Between {@link
- * #prep} and {@link #done}, no grants or blocking callbacks are delivered, and new requests wait.
+ * A listener that is notified when members join or leave a lockspace. All members receive the same
+ * events in the same order. A member's events start with the generation in which that member
+ * joined. Between {@link #prep} and {@link #done}, no grants or blocking callbacks are delivered,
+ * and new requests wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */
 public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
-   * called. If they do not, a joining node that finds no free slot reuses the slot that has been
-   * waiting longest. This method is called once, during the join. The default implementation
-   * returns true if {@link #slot} is overridden.
+   * called. If the result is false and no slot is free, a joining node reuses the slot that has
+   * waited longest for a takeover. This method is called once, during the join. The default
+   * implementation returns true if {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {

@@ -117,8 +117,8 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns the outcome that all requests get once this member has left or halted, or empty while
-   * it is active.
+   * Returns the outcome that every request gets after this member has left or halted. Returns empty
+   * if this member is still active.
    */
   Optional<LockOutcome> over() {
     return switch (state) {
@@ -192,7 +192,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Changes the view as a member.
+   * Changes the lockspace's view on behalf of this member.
    *
    * @param next computes the new view, as in {@link LockspaceViewUpdate}
    * @param zeroed resources whose value blocks become zero and valid in the same commit
@@ -246,8 +246,9 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task on the event loop. Once this member has left or halted, the event loop may be
-   * closed, so the task runs on the calling thread and only reports an outcome.
+   * Runs a task on the event loop. If this member has left or halted, the task runs on the calling
+   * thread instead, because the event loop may be closed. A task for an ended member only reports
+   * an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -362,7 +363,10 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
     return keptLocks;
   }
 
-  /** Returns the grant number for a grant that appears in the given version of a lock record. */
+  /**
+   * Converts the version of a lock record into the number of the grant that appears in that
+   * version.
+   */
   long number(int version) {
     return follower.numbers().content() + EntryVersionArithmetic.changes(version);
   }
@@ -384,8 +388,8 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns this member's position in the order in which members take over unfinished work. The
-   * lowest position comes first.
+   * Returns this member's rank for taking over the unfinished work of other members. The member
+   * with the lowest rank goes first.
    */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
@@ -409,8 +413,8 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns whether a grant or a blocking callback that is based on the given record may be
-   * delivered.
+   * Returns whether this member may deliver grants and blocking callbacks based on the given lock
+   * record.
    */
   boolean mayDeliver(LockRecord record) {
     if (!isJoined() || !follower.isSettled()) {
@@ -424,8 +428,8 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task as soon as commits are possible. Commits require a connection to the store, an
-   * up-to-date view, and that no purge of a dead member's locks is in progress.
+   * Runs a task as soon as commits are possible. Commits are possible when the store is connected,
+   * the membership view is up to date, and no dead member's locks are being purged.
    */
   void whenReady(Runnable task) {
     if (isReady()) {

@@ -31,8 +31,8 @@ record LockspaceMembershipRecord(
     List<Event> log) {
 
   /**
-   * The number of generations that the log covers. A member that has missed more generations cannot
-   * report their events to its listener, and halts.
+   * The number of generations that the event log covers. A member halts if it falls further behind,
+   * because it can no longer report the missed events to its listener.
    */
   static final int LOG_GENERATIONS = 64;
 
@@ -68,8 +68,8 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns whether the lockspace has no live member, in which case the settings that the former
-   * members agreed on no longer apply.
+   * Returns whether the lockspace has no live member. The settings of former members do not apply
+   * to a lockspace without live members.
    */
   boolean isDeserted(LongPredicate isGone) {
     return slots.stream()
@@ -78,9 +78,9 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns a copy of this view with the settings of the next node to join. This method may be
-   * called only while the lockspace has no members. Slots that need a takeover keep that state if
-   * they exist under the new slot count.
+   * Returns a copy of this view with the settings of a joining node. Call this method only when the
+   * lockspace has no members. A slot that needs a takeover still needs it afterwards, unless the
+   * new slot count eliminates the slot.
    */
   LockspaceMembershipRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());
@@ -196,7 +196,7 @@ record LockspaceMembershipRecord(
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
   }
 
-  /** Returns the view that follows once the locks of the dying members have been purged. */
+  /** Returns the next view, in which the purge of the dead members' locks is complete. */
   LockspaceMembershipRecord recovered() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();

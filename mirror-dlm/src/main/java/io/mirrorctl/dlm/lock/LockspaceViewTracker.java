@@ -19,8 +19,8 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version of the view to which the cached base for grant numbers belongs. The base changes
-   * only together with the view.
+   * The view version for which the grant number base was cached. Grant numbers are computed from
+   * this base, which changes only when the view changes.
    */
   private long numbersOf = UNKNOWN;
 
@@ -50,13 +50,16 @@ final class LockspaceViewTracker {
     return view.content();
   }
 
-  /** Returns the base that is added to the versions of records to obtain grant numbers. */
+  /**
+   * Returns the grant number base. A grant number is this base plus the version of the lock record.
+   */
   CachedStoreEntry<Long> numbers() {
     return numbers;
   }
 
   /**
-   * Returns whether the view and its grant number base are known, and no member is being purged.
+   * Returns whether the lockspace's state is settled. The state is settled if this node knows the
+   * view and the base for grant numbers, and no member's locks are being purged.
    */
   boolean isSettled() {
     return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();
@@ -88,7 +91,7 @@ final class LockspaceViewTracker {
     view.read(this::accept);
   }
 
-  /** Records the view that this node's commit has written. */
+  /** Caches the view that this node has just committed. */
   void wrote(LockspaceMembershipRecord next) {
     boolean known = numbersOf == view.version();
     view.wrote(next);
@@ -151,7 +154,7 @@ final class LockspaceViewTracker {
     }
   }
 
-  /** Checks whether any of the nodes that have left the cluster are members of the lockspace. */
+  /** Checks whether the lockspace still contains nodes that have left the cluster. */
   void nodesGone() {
     if (view.isFresh()) {
       recovery.step();

@@ -38,7 +38,10 @@ final class LockspaceViewUpdate {
     this.done = done;
   }
 
-  /** Makes the same commit reset the value blocks of the given resources to zero and valid. */
+  /**
+   * Adds a reset of the given resources' value blocks to this update. The value blocks become zero
+   * and valid in the same commit as the view change.
+   */
   LockspaceViewUpdate zeroing(Set<String> resources) {
     for (String resource : resources) {
       zeroed.add(

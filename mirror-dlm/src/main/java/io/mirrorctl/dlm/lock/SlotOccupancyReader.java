@@ -18,9 +18,9 @@ public final class SlotOccupancyReader {
   private SlotOccupancyReader() {}
 
   /**
-   * Reads a map from each node's number to the names of the lockspaces in which the node has a
-   * slot. A slot that is waiting for a takeover counts for its former node. On an error, the future
-   * fails with a {@link StoreException}.
+   * Reads the lockspaces in which each node has a slot. The result maps node numbers to lockspace
+   * names. A slot that is waiting for a takeover still counts as belonging to its former node. On
+   * an error, the future fails with a {@link StoreException}.
    */
   public static CompletableFuture<Map<Integer, Set<String>>> read(Store store) {
     return store

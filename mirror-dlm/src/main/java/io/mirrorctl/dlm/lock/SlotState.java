@@ -12,11 +12,11 @@ public sealed interface SlotState {
   record Member(int node, long incarnation) implements SlotState {}
 
   /**
-   * The slot of a member that died, or left with unfinished work. The slot is not reassigned until
-   * {@link Lockspace#takenOver} is called, with two exceptions. If all slots are waiting for a
-   * takeover, the next node to join gets slot 0 and inherits the unfinished work of that slot,
-   * because no member is left to take it over. If members do not take slots over ({@link
-   * LockspaceListener#takesOver}), a waiting slot is reassigned when no slot is free.
+   * The slot of a member that died, or left with unfinished work. The slot is normally not
+   * reassigned until {@link Lockspace#takenOver} is called. If all slots are waiting for a
+   * takeover, no member is left to perform one, so the next node to join gets slot 0 and inherits
+   * that slot's unfinished work. In a lockspace whose members do not perform takeovers ({@link
+   * LockspaceListener#takesOver}), a waiting slot is also reassigned when no slot is free.
    *
    * @param generation the generation in which the member died or left
    */

@@ -5,8 +5,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The state of this node's cluster membership that its locks depend on. The membership layer
- * provides this interface to the node's lockspaces. One instance represents one incarnation.
+ * The information about this node's cluster membership that the lock manager needs. The membership
+ * layer provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
   /** Returns the node's configured, permanent number. */
@@ -19,8 +19,9 @@ public interface Standing {
   long incarnation();
 
   /**
-   * Returns the membership check that is included in every commit that changes a lock record. The
-   * check succeeds only while this incarnation has neither been ejected nor ended.
+   * Returns the store operation that verifies this node's membership. Every commit that changes a
+   * lock record includes this check. The check fails once this incarnation has been ejected or has
+   * ended.
    */
   StoreOp.Check check();
 
@@ -32,9 +33,9 @@ public interface Standing {
   Set<Long> view();
 
   /**
-   * Returns the next unassigned incarnation number at the time of the cluster view that {@link
-   * #view} returns. An incarnation with this number or a higher one belongs to a node that joined
-   * later, not to a former member.
+   * Returns the lowest incarnation number that was still unassigned in the cluster view that {@link
+   * #view} returns. Incarnations from this number upward belong to nodes that joined after that
+   * view, not to former members.
    */
   long nextIncarnation();
 
@@ -55,17 +56,17 @@ public interface Standing {
   }
 
   /**
-   * Returns the path of the store entry that shows that the given incarnation supports the deletion
-   * and recreation of lock records. The entry exists only while the session of such an incarnation
-   * lasts. Returns empty if the path cannot be determined.
+   * Returns the path of a capability entry in the store. The entry shows that the given incarnation
+   * can handle lock records being deleted and recreated. The entry exists only for the duration of
+   * that incarnation's session. Returns empty if the path cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();
   }
 
   /**
-   * Returns the reason why this incarnation has ended, if it has. From then on, {@link #check} may
-   * fail.
+   * Returns the reason why this incarnation has ended, or empty if it is still running. Once the
+   * incarnation has ended, {@link #check} may fail.
    */
   default Optional<String> end() {
     return Optional.empty();
@@ -81,8 +82,8 @@ public interface Standing {
 
   /**
    * Reports that this node has dropped out of a lockspace although its incarnation has not ended.
-   * The node then halts, because its locks in that lockspace are purged only after its incarnation
-   * ends.
+   * This call halts the node, because the node's locks in that lockspace cannot be purged until its
+   * incarnation ends.
    */
   default void lockspaceFailed(String why) {}
 }

@@ -5,8 +5,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A tie-breaker that decides whether this node keeps running. The arbiter is consulted when half or
- * less of the previous view survives, and when two survivors each report the other as unreachable.
+ * A tie-breaker that decides whether this node keeps running. The arbiter is consulted when no more
+ * than half of the previous cluster members survive. The arbiter is also consulted when two
+ * survivors report each other as unreachable.
  */
 @FunctionalInterface
 public interface Arbiter {
@@ -28,12 +29,13 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A node that
-   * loses halts if it and the winner cannot reach each other.
+   * the first of these nodes becomes the winner. If all nodes lose, they all halt. A losing node
+   * halts if the loser and the winner cannot reach each other.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
-   * exception means that this node loses. If further failures occur before a question is answered,
-   * the next question is asked immediately, and the answer to the earlier question is ignored.
+   * exception means that this node loses. If further failures occur before the arbiter has
+   * answered, this method is called again immediately, and the result of the earlier call is
+   * ignored.
    */
   CompletionStage<Boolean> decide(Question question);
 
@@ -43,9 +45,9 @@ public interface Arbiter {
   }
 
   /**
-   * Returns an arbiter that lets every node win, so that the first node to answer becomes the
-   * winner. This policy is safe because a node that still has a session can reach the majority of
-   * the ZooKeeper servers, and there is only one such majority.
+   * Returns an arbiter that returns true on every node, so that the first node to answer becomes
+   * the winner. This policy is safe because only one majority of the ZooKeeper servers can exist,
+   * and every node with a live session can reach that majority.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

@@ -6,11 +6,11 @@ import java.util.Optional;
 /**
  * The state of the cluster as known to this node.
  *
- * @param epoch the epoch of the regroup in progress, or of the last regroup
+ * @param epoch the epoch of the current or most recent regroup (a change of the cluster membership)
  * @param stage the stage of the regroup in progress, or {@link Stage#STABLE} if there is none
  * @param active the members, including joining ones, ordered by node number
- * @param winner the winner of the last regroup's arbitration; empty if there was no arbitration or
- *     no winner has been chosen yet
+ * @param winner the node that won the arbitration in the last regroup; empty if there was no
+ *     arbitration or no winner has been chosen yet
  */
 public record ClusterInfo(
     long epoch,

@@ -22,20 +22,21 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure that takes a node from opening a ZooKeeper session to entering the view. The
- * procedure stores or inherits the cluster's settings, and waits until dead nodes can be removed.
- * The node then enters the view in a single commit, which also creates its member and lease
- * entries. {@link ClusterMember} handles all later steps.
+ * The procedure by which a node joins the cluster. The procedure starts by opening a ZooKeeper
+ * session, and ends when the node is in the view (the list of cluster members). The procedure
+ * stores or inherits the cluster's settings, and waits until dead nodes can be removed. A single
+ * commit adds the node to the view and creates the node's member and lease entries. {@link
+ * ClusterMember} handles all later steps.
  *
  * <p>Threading: confined to the event loop.
  */
 final class ClusterJoinProcedure {
 
   /**
-   * The result of entering the view.
+   * The result of adding this node to the membership view.
    *
-   * @param sent the time at which the entering commit was sent, which counts as the first lease
-   *     renewal
+   * @param sent the time at which the node sent the commit that added it to the view. That commit
+   *     counts as the first lease renewal
    */
   record Entered(
       Incarnation id, MembershipSession link, Heartbeat heartbeat, DualClockTimestamp sent) {}
@@ -50,7 +51,8 @@ final class ClusterJoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt recorded in the view which nodes this node has confirmed to be unable to write.
+     * The attempt only updated the view. The update records the nodes that can no longer write, as
+     * confirmed by this node.
      */
     record Marked() implements Step {}
 
@@ -76,7 +78,9 @@ final class ClusterJoinProcedure {
   private DualClockTimestamp sent;
   private boolean trying;
 
-  /** Whether this node may already be in the view without having received the confirmation. */
+  /**
+   * Whether this node may already be in the membership view although no confirmation has arrived.
+   */
   private boolean entering;
 
   private boolean finished;
@@ -103,7 +107,10 @@ final class ClusterJoinProcedure {
     return entered;
   }
 
-  /** Returns a future that completes with the reason if this node fails to enter the view. */
+  /**
+   * Returns a future that completes if this node fails to join the cluster. The future's value is
+   * the reason for the failure.
+   */
   CompletableFuture<JoinResult> failed() {
     return failed;
   }
@@ -236,8 +243,9 @@ final class ClusterJoinProcedure {
   }
 
   /**
-   * Returns a callback that passes the response to {@code next} unless the join has finished. A
-   * failure ends the join, except that an unknown outcome causes the settings to be read again.
+   * Returns a callback that passes the response to {@code next} unless the join has finished. If
+   * the outcome of the request is uncertain, the callback reads the cluster's settings again. Any
+   * other failure ends the join.
    */
   private <T> BiConsumer<T, Throwable> unlessFinished(Consumer<T> next) {
     return (answer, failure) -> {

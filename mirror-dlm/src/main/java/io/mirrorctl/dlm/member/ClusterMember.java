@@ -168,7 +168,10 @@ final class ClusterMember {
     }
   }
 
-  /** Returns a human-readable description of what the regroup is waiting for. */
+  /**
+   * Returns a human-readable description of what the current membership change (regroup) is waiting
+   * for.
+   */
   private static String describeRegroupWait(ClusterView view) {
     var missing = view.ids(m -> m.takesPart() && !m.hasPassed(view.stage()));
     return view.stage() == Stage.PUT_OFF
@@ -378,9 +381,10 @@ final class ClusterMember {
   }
 
   /**
-   * Records the moment at which all I/O of this incarnation has completed after its lease ended.
-   * The next incarnation uses the record to confirm that this incarnation no longer writes. The
-   * record is made even if this incarnation's event loop has already been closed.
+   * Arranges to record the moment at which all I/O of this incarnation has completed after its
+   * lease ended. This method does not block. The next incarnation uses the record to confirm that
+   * this incarnation no longer writes. The completion is recorded even if this incarnation's event
+   * loop has already been closed.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -552,7 +556,10 @@ final class ClusterMember {
         view.owner());
   }
 
-  /** Runs the task as soon as no regroup is in progress or this incarnation has ended. */
+  /**
+   * Runs the task as soon as no membership change (regroup) is in progress. The task also runs if
+   * this incarnation ends first.
+   */
   void whenStable(Runnable task) {
     if (phase == Phase.OVER || view().stable()) {
       task.run();
@@ -562,8 +569,8 @@ final class ClusterMember {
   }
 
   /**
-   * Calls {@link MembershipSession#catchUp}, but completes immediately while the ZooKeeper servers
-   * are not responding.
+   * Calls {@link MembershipSession#catchUp}. If the ZooKeeper servers are not responding, the
+   * returned future completes immediately instead.
    */
   CompletableFuture<Void> catchUp() {
     return phase == Phase.MEMBER && !isSuspended()

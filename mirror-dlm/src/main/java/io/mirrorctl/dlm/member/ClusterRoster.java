@@ -11,13 +11,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 
 /**
- * The list of a cluster's nodes according to its stored records, for callers that are not members.
+ * The list of a cluster's nodes, read from the cluster's stored records. The list is intended for
+ * callers that are not members.
  *
  * @param nodes the numbers of all nodes in the view, including nodes that have not been declared
  *     dead yet
- * @param unaware the nodes whose release assumes that the name for a node number never changes
- * @param unchanged a store check that succeeds only while this list is current, or empty if no node
- *     has ever joined
+ * @param unaware the nodes that run an older release, which assumes that a node number always keeps
+ *     the same name
+ * @param unchanged a store check that fails once this list is out of date, or empty if no node has
+ *     ever joined
  */
 public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<StoreOp> unchanged) {
   public ClusterRoster {
@@ -52,8 +54,9 @@ public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<S
   }
 
   /**
-   * Returns whether the member's release can read the Cut message. The result is false if the
-   * member has no readable entry.
+   * Returns whether the member runs a release that understands the {@code Cut} message, which
+   * reports a lost session with a disk server. The result is false if the member has no readable
+   * entry.
    */
   public static CompletableFuture<Boolean> knowsCut(Store store, Incarnation member) {
     String path = MembershipZnodes.node(member);

@@ -11,12 +11,13 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
 /**
- * The cluster state on which all members agree, stored as a single entry in the store. {@link
- * ClusterViewTransitionRules} defines how it may change.
+ * The cluster state on which all members agree, stored as a single entry in the store. A regroup is
+ * the procedure in which the members agree on a new view. {@link ClusterViewTransitionRules}
+ * defines how the view may change.
  *
- * @param epoch the epoch of the current regroup or, when {@code stage} is STABLE, of the last one
- * @param reached the furthest stage reached since I/O last ran. From NEW_VIEW on, I/O can no longer
- *     resume under the previous view
+ * @param epoch the epoch of the current regroup, or of the last regroup if {@code stage} is STABLE
+ * @param reached the furthest regroup stage that has been reached since I/O was paused. Once
+ *     NEW_VIEW has been reached, I/O can no longer resume under the previous view
  * @param nextIncarnation the incarnation number for the next node that joins
  * @param members the members, sorted by node number. During a regroup, these are the members of the
  *     upcoming view
@@ -109,8 +110,8 @@ record ClusterView(
   }
 
   /**
-   * Returns whether the winner was carried over from the previous regroup, in which case no arbiter
-   * is consulted.
+   * Returns whether the arbitration winner was carried over from the previous regroup. No arbiter
+   * is consulted if the winner was carried over.
    */
   boolean isWonBefore() {
     return arbitrationWinner()
@@ -141,7 +142,9 @@ record ClusterView(
     return changed(draft -> draft.winner = who);
   }
 
-  /** Returns a copy with the given arbitration flag and the winner so far. */
+  /**
+   * Returns a copy that records whether the arbiters are consulted and which node, if any, has won.
+   */
   ClusterView arbitrated(boolean asked, Optional<Incarnation> who) {
     return changed(draft -> draft.arbitrate = asked).wonBy(who);
   }

@@ -18,10 +18,10 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * This node's cached copy of the stored view, and the only means of changing that view. Changes are
- * applied one at a time by compare-and-set. Each change is retried on the latest view until it
- * succeeds or no longer applies. A change whose response was lost is also retried, and must detect
- * that it has already been applied.
+ * This node's cached copy of the stored view. All changes to the stored view go through this class.
+ * Changes are applied one at a time by compare-and-set. Each change is retried on the latest view
+ * until it succeeds or no longer applies. A change is also retried if the response was lost, so
+ * every change must be able to detect that it has already been applied.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -47,7 +47,10 @@ final class ClusterViewStore {
   sealed interface Outcome<R> {
     record Done<R>(R answer) implements Outcome<R> {}
 
-    /** Nothing was changed, because the given guard operation failed. */
+    /**
+     * The outcome when a precondition of the commit failed, so that nothing was changed. {@code
+     * guard} is the operation that failed.
+     */
     record Refused<R>(StoreOp guard) implements Outcome<R> {}
 
     /** The session or this node's membership has ended. */
@@ -57,8 +60,8 @@ final class ClusterViewStore {
   /**
    * A queued change.
    *
-   * @param surely whether to commit a version check even if the attempt changes nothing, which
-   *     proves that the attempt used the latest view
+   * @param surely whether to commit a version check even if the attempt changes nothing; the check
+   *     confirms that the attempt used the latest view
    */
   private record Request<R>(
       Function<ClusterView, Attempt<R>> change,
@@ -113,8 +116,8 @@ final class ClusterViewStore {
   }
 
   /**
-   * Returns a future that completes when the cached view is at least as recent as the stored view
-   * was at the time of the call.
+   * Returns a future that completes when the cached view includes all changes that were stored
+   * before this call.
    */
   CompletableFuture<Outcome<Long>> catchUp() {
     return enqueue(now -> new Attempt<>(now, now.epoch()), true);

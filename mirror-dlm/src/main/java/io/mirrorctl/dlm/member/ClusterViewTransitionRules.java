@@ -42,9 +42,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Postpones the regroup by ending the HOLD stage without a new view. I/O continues under the
-   * previous view until the regroup is restarted. A regroup may be postponed only if the view has
-   * not {@link ClusterView#reached} a stage after HOLD.
+   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under
+   * the previous view until the regroup is restarted. A regroup may be postponed only if the view
+   * has not {@link ClusterView#reached} a stage after HOLD.
    */
   static ClusterView postpone(ClusterView now, Set<Incarnation> quiet, String cause) {
     return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -103,8 +103,8 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns the winner of the previous arbitration, provided that all nodes that have gone missing
-   * since then lost that arbitration.
+   * Returns the winner of the previous arbitration, if that decision still applies. The decision
+   * applies only if every newly missing node was a loser in that arbitration.
    */
   private static Optional<Incarnation> wonBefore(ClusterView now, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -144,8 +144,8 @@ final class ClusterViewTransitionRules {
   /**
    * Returns a copy of the view that records whether the arbiters must be consulted.
    *
-   * @param before the previous view. If a node won the previous view's arbitration against all
-   *     nodes that are now missing, that node also wins in the new view
+   * @param before the previous view. The previous view's arbitration winner also wins in the new
+   *     view, if it has already defeated all nodes that are now missing
    */
   private static ClusterView arbitrated(ClusterView view, ClusterView before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == MembershipViewEntry.State.UP));
@@ -216,8 +216,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Continues the regroup after a member has stopped taking part. The regroup restarts if some
-   * members may already have begun the SETTLE stage under a view that includes the departed member.
-   * Without a restart, the remaining members would settle with a different set of participants.
+   * members may already have begun the SETTLE stage with the departed member still in their view.
+   * Without a restart, the members would disagree about who takes part in the SETTLE stage.
    */
   private static ClusterView without(ClusterView next, String cause) {
     return switch (next.stage()) {
@@ -232,9 +232,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. The arbiters are not consulted
-   * again if the other member has already made the opposite report and the arbiters have been
-   * consulted about the two members.
+   * Records a member's report that it cannot reach another member. If the two members have now
+   * reported each other and the arbiters have already been consulted, the arbiters are not
+   * consulted again.
    */
   static ClusterView accused(ClusterView now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -256,7 +256,7 @@ final class ClusterViewTransitionRules {
     return now.member(who).map(m -> now.with(m.withFenceConfirmed())).orElse(now);
   }
 
-  /** Returns whether all nodes that could win the arbitration of this regroup have lost it. */
+  /** Returns whether every candidate node has lost the arbitration in this regroup. */
   static boolean lostByAll(ClusterView view) {
     return view.stage() == Stage.HOLD
         && view.arbitrate()
@@ -268,9 +268,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether the arbitration of this regroup went against the given member. The result is
-   * true if that member lost, another member won, and one of the two has reported the other as
-   * unreachable.
+   * Returns whether the arbitration of this regroup went against the given member. The given member
+   * must have lost and another member must have won. In addition, the winner must have reported the
+   * loser as unreachable, or vice versa.
    */
   static boolean lostBy(ClusterView view, Incarnation who) {
     return view.arbitrate()
@@ -300,10 +300,10 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether a member that can no longer renew its lease has paused its I/O and will not
-   * resume it. The result is true if the member has confirmed the pause and has not been instructed
-   * to resume since. The member's writes in the SETTLE stage also count as I/O, although the pause
-   * does not stop them.
+   * Returns whether an unreachable member has paused its I/O for good. The member can no longer
+   * renew its lease. The result is true if the member has confirmed the pause and has not been
+   * instructed to resume since. A paused member still writes during the SETTLE stage, and those
+   * writes count as I/O too.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {

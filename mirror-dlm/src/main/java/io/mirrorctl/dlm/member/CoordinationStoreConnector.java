@@ -10,14 +10,15 @@ import java.util.concurrent.CompletionStage;
 @FunctionalInterface
 public interface CoordinationStoreConnector {
   /**
-   * Opens a new session whose futures complete, and whose changes are reported, on the loop of this
-   * node's membership.
+   * Opens a new session. The session completes its futures and reports its changes on the event
+   * loop of this node's membership.
    *
    * @param sessionTimeout the timeout to request; the timeout that the servers grant takes
    *     precedence
    * @return a stage that fails with {@link io.mirrorctl.dlm.store.StoreException} if no session can
    *     be opened. If a retry would also fail, the exception is of a permanent kind, and the join
-   *     fails. Otherwise, this method is called again until the join times out
+   *     fails. After a failure that is not permanent, this method is called again until the join
+   *     times out
    */
   CompletionStage<Store> connect(Duration sessionTimeout);
 }

@@ -16,10 +16,10 @@ import java.util.stream.Stream;
 
 /**
  * The component that decides when an unreachable member is declared dead and may be removed from
- * the view. Two conditions must hold. The member's lease must have expired for certain
- * (docs/protocols/membership.md, The lease), and a fence agent or an operator must have confirmed
- * the fence. This class also decides how regroups proceed while the member is neither reachable nor
- * declared dead.
+ * the view. A member is declared dead only if two conditions are true. The member's lease must have
+ * expired for certain (docs/protocols/membership.md, The lease), and a fence agent or an operator
+ * must have confirmed the fence. This class also decides how a membership change (regroup) proceeds
+ * when a member is unreachable but not yet declared dead.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -38,13 +38,14 @@ final class DeathDetector {
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The delay before a fence agent is called for a member that was lost in an outage that also
-   * affected other nodes. During the delay, the member can return and confirm that its earlier
-   * incarnation can no longer write. Nodes without a fence agent skip the delay, because disk
-   * servers reject only the earlier incarnation.
+   * The delay before a member is fenced after an outage that affected several nodes. During the
+   * delay, the member can return and confirm that its earlier incarnation can no longer write.
+   * Nodes without a fence agent skip the delay, because fencing at a disk server blocks only the
+   * member's earlier incarnation.
    *
-   * <p>Nodes of the first release neither observe the delay nor give such confirmations, but they
-   * accept the confirmations of other nodes.
+   * <p>Nodes that run the first release do not observe the delay, and do not confirm that their
+   * earlier incarnations have stopped writing. However, first-release nodes accept confirmations
+   * from other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -57,14 +58,15 @@ final class DeathDetector {
     NOT_ASKED,
 
     /**
-     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and confirm
-     * that its earlier incarnation can no longer write.
+     * The member was lost in an outage, and fencing is delayed for {@link #OUTAGE_GRACE_PERIOD}.
+     * During the delay, the member can return and confirm that its earlier incarnation can no
+     * longer write.
      */
     GRACE_PERIOD,
 
     /**
-     * The member is an earlier incarnation of this node with requests in flight. The fence agent is
-     * never called for such a member.
+     * The member is an earlier incarnation of this node and still has requests in flight. The fence
+     * agent is never called in this state.
      */
     WRITES_IN_FLIGHT,
 
@@ -103,7 +105,10 @@ final class DeathDetector {
     FenceState fence = FenceState.NOT_ASKED;
     LocalIo io = LocalIo.UNKNOWN;
 
-    /** Why the agent's last attempt did not succeed, in the state {@link FenceState#RETRYING}. */
+    /**
+     * The reason why the fence agent's last attempt failed. The value applies in the state {@link
+     * FenceState#RETRYING}.
+     */
     String agentFailure = "";
 
     /** Whether the listener has been notified that the member is not fenced. */
@@ -185,20 +190,20 @@ final class DeathDetector {
 
   /**
    * Returns the next view, given the members that are unreachable or have left. Members that are
-   * declared dead are removed. A regroup continues without the remaining unreachable members if all
-   * of them had already paused their I/O, and is otherwise postponed. Fenced members that have to
-   * remain in the view are flagged by {@link #marked}. Returns the same view if there is nothing to
-   * do.
+   * declared dead are removed. If all remaining unreachable members had already paused their I/O,
+   * the regroup continues without them. Otherwise, the regroup is postponed. {@link #marked} flags
+   * the fenced members that have to remain in the view. Returns the same view if there is nothing
+   * to do.
    */
   ClusterView nextView(ClusterView now) {
     return marked(nextView(now, advanceAndGetDead(now)));
   }
 
   /**
-   * Returns a view in which each member that can no longer write is flagged as fenced. The
-   * confirmation comes from this node's fence agent, or from this node itself for its own earlier
-   * incarnations. The other nodes, which may have no agent, then do not need to fence the flagged
-   * members.
+   * Returns a view that flags members as fenced if they can no longer write. This node learns that
+   * a member cannot write from its fence agent, or knows it directly for its own earlier
+   * incarnations. The flag saves the other nodes, which may have no fence agent, from fencing the
+   * same members.
    */
   ClusterView marked(ClusterView now) {
     ClusterView next = now;
@@ -240,7 +245,7 @@ final class DeathDetector {
 
   /**
    * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this
-   * node. Such an incarnation may still have requests in flight.
+   * node. An earlier incarnation may still have requests in flight.
    */
   private void awaitEnd(MembershipViewEntry member) {
     Incarnation id = member.id();
@@ -253,8 +258,9 @@ final class DeathDetector {
   }
 
   /**
-   * Records that an earlier incarnation can no longer write. This method is called only after the
-   * I/O margin has passed, because a disk may still execute a request that failed on a broken path.
+   * Records that an earlier incarnation can no longer write. This method is not called until the
+   * safety margin for in-flight I/O has passed. The margin is needed because a disk may still
+   * execute a request that failed on a broken path.
    */
   private void markEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -345,7 +351,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the time until this node's agent is asked to fence a member whose lease has expired.
+   * Returns how much longer this node waits before it asks its fence agent to fence the member. The
+   * member's lease has already expired.
    */
   private Duration gracePeriodLeft(MembershipViewEntry member) {
     Incarnation id = member.id();
@@ -396,7 +403,10 @@ final class DeathDetector {
     return fenceState(id) == FenceState.FENCED && isAgentAuthoritative();
   }
 
-  /** Returns whether a confirmation from this node's agent is sufficient. */
+  /**
+   * Returns whether a confirmation from this node's fence agent is sufficient. It is sufficient if
+   * this node has a real fence agent, or if the cluster does not require fencing.
+   */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();
   }
@@ -418,9 +428,9 @@ final class DeathDetector {
   }
 
   /**
-   * Reads the view again, and calls the fence agent only if no node has confirmed that the member
-   * can no longer write. If this node was paused, another node may have stored a confirmation that
-   * this node has not seen yet.
+   * Rereads the view, and then calls the fence agent unless another node has already confirmed that
+   * the member cannot write. The view must be reread because this node may have been paused and
+   * missed a confirmation.
    */
   private void requestFenceUnlessVouched(Incarnation id) {
     loop.when(

@@ -41,10 +41,10 @@ public record Diagnostics(
    * The state of one member.
    *
    * @param reached the last stage of the regroup that the member has passed; empty if none
-   * @param sinceRenewal the time since a renewal of the member's lease was last observed, or could
-   *     have been missed
-   * @param waiting what must happen before the member is removed from the view; empty while the
-   *     member is alive
+   * @param sinceRenewal the time since the member may last have renewed its lease, whether this
+   *     node saw the renewal or could have missed it
+   * @param waiting what must happen before the member is removed from the view; empty for a live
+   *     member
    * @param unfenced whether the removal is waiting for a confirmation from a fence agent or an
    *     operator
    */
@@ -62,7 +62,10 @@ public record Diagnostics(
   public enum Agent {
     YES,
     NO,
-    /** The member does not report this, because it runs the first release. */
+    /**
+     * The member runs the first release, which does not report whether it has a fence agent or an
+     * arbiter.
+     */
     NOT_TOLD,
     NOT_KNOWN
   }

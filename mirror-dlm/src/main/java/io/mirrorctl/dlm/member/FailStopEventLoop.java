@@ -9,9 +9,9 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * A wrapper around the event loop that handles unexpected exceptions for one membership. An
- * exception from a task or continuation ends the membership and is then passed to the loop's own
- * handler. A future would otherwise swallow the exception.
+ * A wrapper around the event loop that handles unexpected exceptions for one membership. If a task
+ * or continuation throws, the wrapper ends the membership and passes the exception to the loop's
+ * own handler. Without this wrapper, a future would swallow the exception.
  */
 final class FailStopEventLoop implements Executor {
   private final Loop loop;

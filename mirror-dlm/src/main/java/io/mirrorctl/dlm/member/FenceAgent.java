@@ -4,8 +4,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * An agent that prevents a node that is considered dead from writing, for example by powering the
- * node off. The agent does not rely on the node's lease.
+ * An agent that stops a presumably dead node from writing, for example by powering the node off.
+ * The agent does not rely on the node's lease.
  */
 @FunctionalInterface
 public interface FenceAgent {
@@ -38,9 +38,9 @@ public interface FenceAgent {
   }
 
   /**
-   * Returns the placeholder for a node without a fence agent. Such a node declares a peer dead when
-   * the peer's lease has expired. If the cluster requires fencing, the agent of another node must
-   * also confirm the fence.
+   * Returns the placeholder for a node without a fence agent. A node without an agent declares a
+   * peer dead when the peer's lease has expired. If the cluster requires fencing, the agent of
+   * another node must also confirm the fence.
    */
   static FenceAgent none() {
     return new FenceAgent() {

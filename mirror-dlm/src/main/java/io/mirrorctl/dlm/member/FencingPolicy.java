@@ -9,12 +9,13 @@ import java.util.function.Consumer;
 
 /**
  * This node's copy of the cluster-wide setting that determines whether fencing is required. If
- * fencing is required, a node is declared dead only after a fence agent or an operator has
- * confirmed that the node can no longer write. The setting changes only together with the view, so
- * a node that commits a view change follows the latest setting.
+ * fencing is required, a node is not declared dead until a fence agent or an operator has confirmed
+ * that the node can no longer write. Every change of the setting also changes the view, so a node
+ * can commit a view change only if it knows the latest setting.
  *
- * <p>Nodes of the first release ignore this setting. Such a node waits for its own fence agent, and
- * does not wait if it has no agent. {@code mirrorctl nodes} and the log list such nodes.
+ * <p>Nodes of the first release ignore this setting. A first-release node waits for its own fence
+ * agent, and does not wait if it has no agent. {@code mirrorctl nodes} and the log list all
+ * first-release nodes.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -92,8 +93,8 @@ final class FencingPolicy {
   }
 
   /**
-   * Returns the operation that changes the setting, as part of a commit that changes the view. May
-   * be called only while the setting is known.
+   * Returns the store operation that changes the setting. The operation must be part of a commit
+   * that changes the view. Call this method only when the current setting is known.
    */
   StoreOp change(boolean toRequired) {
     var data = new FencingRecord(toRequired).encode();

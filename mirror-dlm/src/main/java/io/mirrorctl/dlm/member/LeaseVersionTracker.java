@@ -10,13 +10,13 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A tracker of the version of each member's lease entry, and of the time at which that version was
- * first seen.
+ * A tracker that records the version of each member's lease entry and when that version was first
+ * seen.
  *
- * <p>A node that reconnects to ZooKeeper may have missed renewals, so without this class it would
- * have to wait for a whole lease again before a takeover. Such reconnections are common, because
- * the dead host often ran the ZooKeeper server that the node was using. An unchanged version proves
- * that no renewal was missed.
+ * <p>A node that reconnects to ZooKeeper may have missed lease renewals. Without this class, a
+ * reconnected node would have to wait a full lease period again before a takeover. Reconnecting is
+ * common after a host dies, because the dead host often ran the node's ZooKeeper server. If a lease
+ * entry's version is unchanged, no renewal was missed.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -72,8 +72,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Records a member's renewal. The store reports a renewal before it replies to any read that
-   * reflects the renewal.
+   * Records that a member has renewed its lease. The store always reports a renewal before a read
+   * can return the renewed entry.
    */
   void renewed(Incarnation id) {
     sightings.computeIfPresent(
@@ -91,7 +91,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Returns how long the member has provably not renewed its lease, or zero if there is no proof.
+   * Returns the time during which the member has certainly not renewed its lease. Returns zero if a
+   * renewal may have been missed.
    */
   Duration unchangedFor(Incarnation id) {
     Sighting last = sightings.get(id);

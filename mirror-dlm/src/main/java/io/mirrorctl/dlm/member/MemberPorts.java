@@ -33,8 +33,7 @@ public record MemberPorts(
   }
 
   /**
-   * Returns dependencies without a fence agent, in which the ZooKeeper majority acts as the
-   * arbiter.
+   * Returns dependencies that have no fence agent and use the ZooKeeper majority as the arbiter.
    */
   public static MemberPorts of(
       Loop loop, Env env, CoordinationStoreConnector connector, MembershipListener listener) {

@@ -19,16 +19,17 @@ import java.util.regex.Pattern;
  *     letters, digits, dots and dashes, and a value is a single line
  * @param heartbeat used if this node is the first member; otherwise the node inherits the cluster's
  *     heartbeat
- * @param ioMargin how long after the lease has expired an I/O that was submitted under the lease
- *     may still take effect; must be the same on all nodes
- * @param stageLimit the time within which a member must pass a stage of a regroup, or else be
- *     ejected
- * @param arbitrationTimeout the time after which an arbiter that has not responded counts as having
- *     refused
- * @param equaliser the minimum delay between asking the arbiter and accepting its approval, unless
- *     this node is the quorum owner. The delay lets the quorum owner win when the arbiter would
+ * @param ioMargin how long submitted I/O may still take effect after the lease has expired; must be
+ *     the same on all nodes
+ * @param stageLimit how long a member may take to complete one stage of a regroup (a membership
+ *     change); a slower member is ejected
+ * @param arbitrationTimeout how long the arbiter may take to respond; no response counts as a
+ *     refusal
+ * @param equaliser the minimum delay between asking the arbiter and accepting its approval. The
+ *     delay does not apply to the quorum owner, so the quorum owner wins if the arbiter would
  *     approve either side
- * @param fenceRetry the delay before a fence agent that responded "not yet" is called again
+ * @param fenceRetry how long to wait before calling a fence agent again after it responded "not
+ *     yet"
  */
 public record MemberSettings(
     int node,
@@ -49,7 +50,10 @@ public record MemberSettings(
 
   static final int MAX_NODES = 1024;
 
-  /** The time allowed for the tasks that end a membership, apart from its I/O. */
+  /**
+   * The time allowed for the tasks that end a membership. The time for outstanding I/O is not
+   * included.
+   */
   private static final Duration SHUTDOWN_ALLOWANCE = Duration.ofSeconds(8);
 
   private static final Pattern KEY = Pattern.compile("[a-z0-9.-]{1,64}");
@@ -134,8 +138,8 @@ public record MemberSettings(
   }
 
   /**
-   * Returns how long after {@link Membership#close} the membership still needs its event loop, on
-   * which it ends its session.
+   * Returns how long the membership still needs its event loop after {@link Membership#close}. The
+   * membership uses the loop to end its session.
    */
   public Duration lastTasks() {
     return ioMargin.multipliedBy(2).plus(SHUTDOWN_ALLOWANCE);

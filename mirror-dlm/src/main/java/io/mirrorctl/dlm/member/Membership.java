@@ -8,16 +8,17 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * One node's membership in a cluster, for a single incarnation. A membership joins only once. After
- * it has left or halted, the node needs a new membership with a new session.
+ * a membership has left or halted, the node needs a new membership with a new session.
  *
- * <p>Threading: all methods may be called from any thread. All work runs, and all futures complete,
- * on the loop with which the membership was created, so callbacks on those futures must not block.
+ * <p>Threading: all methods may be called from any thread. The membership runs all work and
+ * completes all futures on the event loop with which it was created. Callbacks on the returned
+ * futures must therefore not block.
  *
- * <p>An operation that changes the cluster takes into account everything that happened in the
- * cluster before the call, including events of which this node has not yet been notified.
+ * <p>An operation that changes the cluster takes into account every cluster event from before the
+ * call, even if this node has not been notified of the event yet.
  *
  * <p>Outcomes are returned as values ({@link ServiceResult}, {@link JoinResult}, {@link
- * QuorumResult}); no future completes exceptionally. While the ZooKeeper servers do not respond,
+ * QuorumResult}); no future completes exceptionally. If the ZooKeeper servers are not responding,
  * new operations return {@link ServiceResult.Transient}. Operations that are already in progress
  * wait until the servers respond or the incarnation ends, whichever happens first.
  */
@@ -48,11 +49,11 @@ public interface Membership extends AutoCloseable {
   }
 
   /**
-   * Joins the cluster. The node announces its version and parameters, waits until any earlier
-   * incarnation of itself has been removed, enters the view, and takes part in the regroup that
-   * notifies all nodes.
+   * Joins the cluster. The node announces its version and parameters, and waits until any earlier
+   * incarnation of itself has been removed. The node then enters the view and takes part in the
+   * regroup (membership change) that notifies all nodes.
    *
-   * @param timeout the time after which the node either is a member or abandons the join. It should
+   * @param timeout how long the node tries to join before it abandons the join. This timeout should
    *     be longer than the connector's own timeout; otherwise the result cannot include the error
    *     from the servers
    */
@@ -60,8 +61,8 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Leaves the cluster cleanly. The node pauses all I/O, waits for the requests in flight, and then
-   * leaves the view in a single commit, so that no other node has to wait for its lease to expire.
-   * The caller must release its locks first.
+   * leaves the view in a single commit. After a clean departure, no other node has to wait for this
+   * node's lease to expire. The caller must release its locks first.
    */
   CompletableFuture<ServiceResult> leave();
 
@@ -74,10 +75,10 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
-   * lease, and is removed from the view once the lease has certainly expired and the fence agent
-   * has confirmed the fence. The future completes as soon as the node can no longer renew its
-   * lease; {@link MembershipListener#nodeDown} reports the removal. If the node is already down,
-   * this method passes on the operator's confirmation.
+   * lease. The cluster removes the ejected node from the view once its lease has certainly expired
+   * and the fence agent has confirmed the fence. The future completes as soon as the node can no
+   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. If the node is
+   * already down, this method forwards the operator's confirmation that the node is fenced.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */
@@ -99,36 +100,36 @@ public interface Membership extends AutoCloseable {
   void halt(String reason);
 
   /**
-   * Reports that this node cannot reach another node, and starts a regroup to test whether that
-   * node still responds. A node that does not respond is ejected when the time limit for the stage
-   * expires. If the two nodes are the only members, or half of the view has been reported
-   * unreachable, the {@link Arbiter} decides which nodes keep running.
+   * Reports that this node cannot reach another node, and starts a regroup to test whether the
+   * other node still responds. A node that does not respond is ejected when the time limit for the
+   * regroup stage expires. The {@link Arbiter} decides which nodes keep running if the cluster has
+   * only these two members, or if half of the members have been reported unreachable.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
   /**
    * Forces a regroup although the view has not changed. The request is rejected with {@link
-   * ServiceResult.Transient} while a member is unreachable but not yet declared dead, because all
-   * I/O would be paused while the regroup waited for that member.
+   * ServiceResult.Transient} if a member is unreachable but not yet declared dead. A regroup would
+   * have to wait for the unreachable member, and all I/O would be paused during that wait.
    *
    * @return a future that completes when the regroup has finished
    */
   CompletableFuture<ServiceResult> forceRegroup(String reason);
 
   /**
-   * Sets whether the whole cluster requires fencing. If fencing is required, every node declares a
-   * peer dead only after a fence agent or an operator has confirmed the fence. This rule also
-   * applies to nodes without a fence agent. The requirement is enabled when a node with a fence
-   * agent joins, and remains enabled until this method disables it. A request to disable the
-   * requirement is rejected while any node has a fence agent.
+   * Sets whether the whole cluster requires fencing. If fencing is required, no node declares a
+   * peer dead until a fence agent or an operator has confirmed the fence. Nodes without a fence
+   * agent also wait for the confirmation. Fencing becomes required when a node with a fence agent
+   * joins, and stays required until this method disables the requirement. A request to disable the
+   * requirement is rejected if any node has a fence agent.
    *
    * @return a future that completes when all nodes apply the setting
    */
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * Returns the reason why this incarnation ended, if the end was not requested. This includes a
-   * join that failed because the node lost its session or was removed from the view.
+   * Returns the reason why this incarnation ended, if the end was not requested. A failed join also
+   * has a halt code if the node lost its session or was removed from the view.
    */
   Optional<HaltCode> haltCode();
 
@@ -156,18 +157,19 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. While
+   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. If
    * there is no owner, any member can assign ownership to itself or to another active member. Once
-   * there is an owner, only the owner can transfer ownership. If a regroup with an arbitration
-   * overlaps the request, only the winner of that arbitration can become the owner. A request for
-   * another node is then rejected, and the result names the winner.
+   * there is an owner, only the owner can transfer ownership. If an arbitration takes place in a
+   * regroup during the request, only the winner of that arbitration can become the owner. A request
+   * that names a node other than the arbitration winner is rejected, and the result names the
+   * winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
-   * Releases ownership of the quorum, which then has no owner until a member claims it. The request
-   * is rejected if this node is not the owner, in which case the result names the owner. The
-   * request is also rejected during a regroup that has not chosen a winner yet.
+   * Releases ownership of the quorum. The quorum has no owner until a member claims it. If this
+   * node is not the owner, the request is rejected and the result names the owner. The request is
+   * also rejected during a regroup that has not chosen an arbitration winner yet.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
@@ -191,8 +193,8 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Registers a task that runs on the event loop after each future change of {@link
-   * Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses such a
-   * task to notify its lockspaces through {@code Lockspace::nodesGone}.
+   * Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses this
+   * method to notify its lockspaces through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 

@@ -11,9 +11,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * The component that performs this node's work in each stage of a regroup, one stage at a time.
- * Each membership change in a view is reported once, in the order of the view, no matter how often
- * the regroup restarts.
+ * The component that performs this node's work in each stage of a regroup (a membership change),
+ * one stage at a time. The component reports each change in a view once and in the view's order,
+ * even if the regroup restarts.
  *
  * <p>Threading: confined to the event loop.
  */

@@ -7,13 +7,14 @@ import java.util.concurrent.CompletionStage;
 /**
  * A listener through which an application receives the events of a node's cluster membership. The
  * listener is called on the membership's event loop and must not block. A callback must run slow
- * work on another thread, and may complete the returned stage from any thread. Every member of the
- * cluster receives the same events in the same order, and no member enters the next stage of a
- * regroup until all members have completed the previous stage.
+ * work on another thread, and may complete the returned {@code CompletionStage} from any thread.
+ * Every member of the cluster receives the same events in the same order. No member enters the next
+ * stage of a regroup until all members have completed the previous stage.
  *
- * <p>If a callback throws an exception or completes its stage exceptionally, the node halts with
- * {@link HaltCode#CALLBACK_FAILED}, unless the regroup has been restarted in the meantime ({@link
- * #regroupRestarted}). A node that does not complete a stage in time is ejected.
+ * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with
+ * {@link HaltCode#CALLBACK_FAILED}. A callback's failure does not halt the node if the regroup has
+ * been restarted in the meantime ({@link #regroupRestarted}). A node that does not complete a stage
+ * of a regroup in time is ejected.
  */
 public interface MembershipListener {
 
@@ -36,8 +37,8 @@ public interface MembershipListener {
   /**
    * Called when a member is dead and its lease has expired, but the member has not been fenced. The
    * cluster does not act on the death until a fence agent confirms the fence or an operator ejects
-   * the member with {@link Membership.Vouch#FENCED}. This method is called once, and may be called
-   * while this node is joining.
+   * the member with {@link Membership.Vouch#FENCED}. This method is called once. The call can come
+   * before this node has finished joining.
    */
   default void unfenced(Incarnation node, String why) {}
 
@@ -75,22 +76,23 @@ public interface MembershipListener {
 
   /**
    * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. The callback therefore runs only when no
-   * other node can still write under an earlier view; otherwise, two superblocks with the same
-   * event count could differ.
+   * paused, but this callback may write to shared disks. Because it may write, the callback runs
+   * only when no other node can still write under an earlier view. If another node could still
+   * write, two superblocks with the same event count could differ.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * Called when the regroup has restarted with the given epoch while a stage callback is running on
-   * this node or has just finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst},
-   * {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup restarts when a node
-   * joins or goes down, so a callback that waits for another member may be waiting for a dead
-   * member. Such a callback must complete immediately, either normally or exceptionally, because
-   * the next stage cannot begin before the callback completes. A failure of that callback is
-   * ignored, and all stages are then repeated.
+   * Called when the regroup has restarted with the given epoch. The call occurs if a stage callback
+   * is running on this node or has just finished. The stage callbacks are {@link #holdIo}, {@link
+   * #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup
+   * restarts when a node joins or goes down, so a callback that waits for another member may be
+   * waiting for a dead member. A waiting callback must complete immediately after a restart, either
+   * normally or exceptionally, because the next stage cannot begin before the callback completes.
+   * If the interrupted callback fails, the failure is ignored. After the restart, all stages are
+   * repeated.
    */
   default void regroupRestarted(long epoch) {}
 
@@ -98,8 +100,9 @@ public interface MembershipListener {
    * Called when this incarnation has halted. The node has lost its locks and must not write
    * anything more. This is the last call to the listener.
    *
-   * @return a stage that completes when all I/O has completed. If the session is still alive, the
-   *     node then leaves immediately, and the other nodes need not wait for its lease to expire
+   * @return a stage that completes when all I/O has completed. If the session is still alive when
+   *     the stage completes, the node leaves immediately, and the other nodes need not wait for its
+   *     lease to expire
    */
   default CompletionStage<Void> halted(HaltCode code, String text) {
     return CompletableFuture.completedFuture(null);

@@ -312,8 +312,8 @@ final class MembershipOperations {
   }
 
   /**
-   * Returns a rejection if no regroup may be started because a member is unreachable but has not
-   * been declared dead.
+   * Returns a rejection if a regroup must not start now. A regroup must not start if a member is
+   * unreachable but has not been declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector deaths = member.link().deaths();

@@ -105,8 +105,8 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Returns a future that completes, on any thread, when this node has finished all work that it
-   * started for the settle stage.
+   * Returns a future that completes when this node has finished all its work for the {@code SETTLE}
+   * stage of a regroup. The future may complete on any thread.
    */
   CompletionStage<Void> settled() {
     return work.settled();
@@ -156,9 +156,10 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Ejects the members that were lagging at the time when this node sent its latest acknowledged
-   * renewal. The send time is used because all events up to that time have been delivered. If this
-   * node was paused, later events may still be in the loop's queue behind the reply.
+   * Ejects the members that were lagging when this node sent its latest acknowledged lease renewal.
+   * This method uses the renewal's send time, because all events up to that time have been
+   * delivered. If this node was paused, events after the send time may still be waiting in the
+   * loop's queue, behind the reply to the renewal.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = link.view().view();

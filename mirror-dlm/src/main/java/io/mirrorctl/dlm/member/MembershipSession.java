@@ -83,7 +83,8 @@ final class MembershipSession {
 
   /**
    * Starts watching the cluster's entries. The returned future completes once the watch is
-   * registered, so that no change can be missed. A read of the view starts at that point.
+   * registered, so that no change can be missed. Once the watch is registered, this method also
+   * starts a read of the view.
    */
   CompletableFuture<Void> open() {
     return store
@@ -106,8 +107,8 @@ final class MembershipSession {
   }
 
   /**
-   * Waits for the reads that earlier changes triggered. This method sends one more read and waits
-   * for it, which suffices because reads complete in order.
+   * Waits for the reads that were triggered by earlier changes. This method sends one more read and
+   * waits for it. One extra read is enough, because reads complete in order.
    */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.when(

@@ -35,9 +35,9 @@ record MembershipViewEntry(
      */
     STOPPING,
     /**
-     * The member became unreachable after confirming that its I/O was paused, and cannot resume
-     * that I/O. The regroup does not wait for the member, which remains in the view until it is
-     * declared dead.
+     * The member confirmed that its I/O was paused and then became unreachable. The member cannot
+     * resume its I/O. The regroup does not wait for the member. The member remains in the view
+     * until it is declared dead.
      */
     QUIET,
     /**

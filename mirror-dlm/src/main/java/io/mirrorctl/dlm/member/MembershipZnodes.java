@@ -17,10 +17,10 @@ final class MembershipZnodes {
   private MembershipZnodes() {}
 
   /**
-   * Returns the path of the marker entry by which an incarnation declares its support for two
-   * features. The features are the removal and recreation of entries, and the reassignment of a
-   * node number to another name. The marker exists as long as the incarnation's session does. Nodes
-   * of the first release do not create the marker.
+   * Returns the path of an incarnation's marker entry, which declares that the incarnation supports
+   * two features. The marker declares support for removing and recreating entries, and for
+   * reassigning a node number to another name. The marker exists as long as the incarnation's
+   * session does. Nodes of the first release do not create the marker.
    */
   static String aware(Incarnation id) {
     return CLUSTER + "/" + AWARE + name(id);

@@ -6,10 +6,10 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A record of a node's earlier incarnations in this process, which tracks when the last I/O request
- * of each incarnation completed. The node uses this record to confirm that an earlier incarnation
- * no longer writes, so that no fence agent is needed. The record outlives incarnations, but not the
- * process.
+ * A tracker of a node's earlier incarnations in this process. The tracker records when each
+ * incarnation's last I/O request completed. The node uses the tracker to confirm that an earlier
+ * incarnation no longer writes, so that no fence agent is needed. The tracker outlives
+ * incarnations, but not the process.
  *
  * <p>Threading: may be used from any thread.
  */

@@ -15,17 +15,17 @@ import java.util.stream.Collectors;
 
 /**
  * A tracker of the members' liveness as seen by this node. The tracker records when each member
- * last renewed its lease, and which members can no longer renew because their session has ended or
- * they were ejected.
+ * last renewed its lease. It also records which members can no longer renew because their session
+ * has ended or they were ejected.
  *
- * <p>A member always sends a renewal before this node is notified of that renewal. Any renewal that
- * this node may have missed was sent before this node connected or reconnected. A lease has
- * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the
- * lease.
+ * <p>A member always sends a renewal before this node is notified of that renewal. If this node
+ * missed a renewal, the renewal was sent before this node connected or reconnected. Once {@link
+ * #sinceRenewal} reaches the length of the lease, the lease has therefore expired according to any
+ * accurate clock.
  *
- * <p>The end of a session does not imply that the lease has expired. For writes that arrive through
- * a follower, the ZooKeeper leader restarts the session timer late or not at all, so the leader may
- * end a session whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. If a write arrives through a
+ * ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper
+ * leader may therefore end a session whose lease is still valid.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -88,8 +88,8 @@ final class PeerLiveness {
   }
 
   /**
-   * Discards all observations after a reconnection, because this node missed every change while it
-   * was disconnected.
+   * Discards all observations after a reconnection, because this node missed every change that
+   * happened during the disconnection.
    */
   void reconnected(ClusterView view) {
     tracks.clear();
@@ -227,9 +227,9 @@ final class PeerLiveness {
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. An outage is assumed if another member or this node has missed renewals since the given
-   * member's last renewal. An outage is also assumed if this node has seen no renewal by the given
-   * member since this node joined or reconnected.
+   * nodes. This method assumes an outage if this node or a third member has missed renewals since
+   * the given member last renewed. It also assumes an outage if this node has not seen the given
+   * member renew since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);
@@ -287,16 +287,16 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns the time since the member's last renewal was seen, or since the last moment at which a
-   * renewal could have been missed.
+   * Returns the time since this node last saw the member renew its lease. If this node could have
+   * missed a later renewal, the time is measured from the last moment at which that was possible.
    */
   Duration sinceRenewal(Incarnation id) {
     return sinceRenewal(id, ticker.read());
   }
 
   /**
-   * Returns the value of {@link #sinceRenewal(Incarnation)} at an earlier time. The result is
-   * negative if the member has renewed its lease since then.
+   * Returns the value that {@link #sinceRenewal(Incarnation)} had at an earlier time. The result is
+   * negative if the member has renewed its lease after the given time.
    */
   Duration sinceRenewal(Incarnation id, long nanos) {
     PeerState track = tracks.get(id);

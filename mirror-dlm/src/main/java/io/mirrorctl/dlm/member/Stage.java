@@ -1,14 +1,14 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * The stages of a regroup. A stage is complete when every participating member of the new view has
- * finished it.
+ * The stages of a regroup, which is the protocol by which the members agree on a membership change.
+ * A stage is complete when every participating member of the new view has finished it.
  */
 public enum Stage {
   /**
-   * The regroup is postponed, because a member that has not paused its I/O is unreachable but has
-   * not been declared dead. Until that member is declared dead, I/O continues under the previous
-   * view.
+   * The regroup is postponed because of an unreachable member that has neither paused its I/O nor
+   * been declared dead. Until the unreachable member is declared dead, I/O continues under the
+   * previous view.
    */
   PUT_OFF,
   /** All I/O is paused. If an arbitration is required, the arbiters decide. */

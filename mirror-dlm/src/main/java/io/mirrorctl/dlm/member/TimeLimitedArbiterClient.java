@@ -77,8 +77,8 @@ final class TimeLimitedArbiterClient {
   }
 
   /**
-   * Handles a view change. Ends the equaliser delay, which gives the quorum owner a head start,
-   * once a node has won. Abandons the vote when the regroup restarts.
+   * Handles a view change. Once a node has won the arbitration, ends the delay that gives the
+   * quorum owner a head start (the equaliser). Abandons the vote when the regroup restarts.
    */
   void viewChanged(ClusterView newer) {
     if (newer.epoch() != newest.epoch()) {

@@ -6,7 +6,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The implementation of {@link Transaction}: a send request that keeps the token for several
+ * The implementation of {@link Transaction}. A transaction holds the channel's token across several
  * messages.
  */
 final class ActiveMessageTransaction implements Transaction, BroadcastTokenRequest {
@@ -27,7 +27,7 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
     this.joining = joining;
   }
 
-  /** Returns whether the node joins the channel with this transaction. */
+  /** Returns whether this transaction is the one in which the node joins the channel. */
   boolean joining() {
     return joining;
   }
@@ -36,7 +36,7 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
     return begun;
   }
 
-  /** Opens the transaction once the token has been acquired. */
+  /** Opens the transaction once this node has acquired the token. */
   void open() {
     interrupted = sending.interrupted();
     begun.complete(new Begun.Open(this));
@@ -105,8 +105,8 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
   }
 
   /**
-   * Runs the task once the message locks are idle. The wait is needed because the delivery of the
-   * previous message is reported before its locks are released.
+   * Runs the task once the message locks are idle. The locks may still be busy because a message is
+   * reported as delivered before its locks are released.
    */
   private void whenIdle(Runnable task) {
     if (busy) {
@@ -117,7 +117,9 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
     }
   }
 
-  /** Records that all locks except the token are idle, and runs the next waiting task. */
+  /**
+   * Records that all message locks are idle, apart from the token. Also runs the next waiting task.
+   */
   void idle() {
     busy = false;
     if (!waiting.isEmpty()) {
@@ -125,7 +127,7 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
     }
   }
 
-  /** Completes the transaction after the token has been released. */
+  /** Completes the transaction after this node has released the token. */
   void ended() {
     ended.complete(null);
   }

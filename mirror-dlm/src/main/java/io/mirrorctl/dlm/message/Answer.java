@@ -8,8 +8,8 @@ import java.nio.ByteOrder;
 
 /**
  * The response of a receiver that has processed a message. The response is encoded in at most 36
- * bytes, and is stored in the note of the receiver's lock entry on its {@code ack} resource; see
- * docs/reference/formats.md.
+ * bytes. The receiver holds a lock on its {@code ack} resource, and stores the response in that
+ * lock's note field; see docs/reference/formats.md.
  */
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
@@ -19,8 +19,8 @@ public sealed interface Answer {
   record Accepted() implements Answer {}
 
   /**
-   * The receiver cannot apply the message and has applied no part of it. Only a proposal may be
-   * refused.
+   * The receiver cannot apply the message and has applied no part of it. A receiver may refuse only
+   * messages of type {@code Proposal}.
    *
    * @param reason at most 36 bytes of UTF-8 without control characters; {@link #refused} truncates
    *     longer text
@@ -38,14 +38,14 @@ public sealed interface Answer {
   }
 
   /**
-   * The answer of a receiver that has processed a {@link ClusterMessage.DiskOperationGate} and has
-   * failed members or missed writes to report. The sender must take the report into account when it
-   * changes the array's members.
+   * An answer to a {@link ClusterMessage.Hold} message. The receiver has processed the message, and
+   * reports failed member disks or missed writes. The sender must take the report into account when
+   * it changes the array's members.
    */
   record Lost(MemberFailureReport losses) implements Answer {
     /**
-     * The answer of a departing node that does not know, or cannot report, which members its writes
-     * missed.
+     * The answer of a departing node that cannot name the member disks that missed its writes. The
+     * node either does not know those disks or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 
@@ -110,12 +110,15 @@ public sealed interface Answer {
     return refused(note.text());
   }
 
-  /** The first byte of a note that lists failing members. No text begins with this byte. */
+  /**
+   * The first byte of an encoded answer that lists failing member disks. A text answer never begins
+   * with this byte.
+   */
   byte FAILING = 1;
 
   /**
-   * The first byte of a note that reports that a write did not reach every member. The list of
-   * failing members in such a note may be empty.
+   * The first byte of an encoded answer when a write has missed at least one member disk. The
+   * answer's list of failing members may be empty.
    */
   byte MISSED = 2;
 }

@@ -12,26 +12,27 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. The channel uses the token,
- * message and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
+ * A channel for broadcasting messages among the members of a lockspace. The channel uses the
+ * protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
+ * {@code ack} (docs/protocols/messages.md). The holder of the {@code token} lock is the sender.
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
- * continues (invariant I6). A node never receives while it is sending, and does not receive its own
- * messages. If a sender dies after any member may have seen its message, that message is delivered
- * to all members before the next message. If the redelivered message is a proposal, the proposal is
- * then undone. If a node dies during a transaction, later transactions report this through {@link
- * Transaction#interrupted}.
+ * continues (invariant I6). A node never sends and receives at the same time, and does not receive
+ * its own messages. If a sender dies after any member may have seen its message, that message is
+ * delivered to all members before any new message. If the redelivered message is a {@code
+ * Proposal}, the proposal is undone after delivery. If a node dies during a transaction, later
+ * transactions report the interruption through {@link Transaction#interrupted}.
  *
  * <p>A node participates from {@link #join} onward. The channel must receive the events of its
  * lockspace even before {@code join} is called, so the caller forwards every {@link
  * LockspaceListener} callback to this object first.
  *
- * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay
- * a message for longer than the timeout are reported for ejection, and the sender waits until they
- * are out of the lockspace. If a node has to stop while it waits for an ejection, or during a
- * transaction in which it has sent a message, the node halts as a member of the cluster. Leaving
- * only the lockspace would release the token as if all work were complete, even if the node's slot
- * needs a takeover.
+ * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a
+ * member delays a message beyond the timeout, the sender reports the member for ejection and waits
+ * until the member is out of the lockspace. In two situations, a node that has to stop halts its
+ * whole cluster membership: when it is waiting for an ejection, and when it has sent a message in
+ * an open transaction. If the node left only the lockspace, the {@code token} lock would be
+ * released as if all work were complete, even if the node's slot needs a takeover.
  *
  * <p>Methods may be called from any thread. Futures complete and the listener is called on the
  * event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns
@@ -121,8 +122,9 @@ public final class BroadcastChannel implements LockspaceListener {
 
   /**
    * Broadcasts one message. The outcome {@link Delivery.Delivered} means that every other member
-   * has applied the message. {@link Delivery.Refused} means that a member has refused it, and that
-   * the others have received an {@link ClusterMessage.Abort} with its sequence number.
+   * has applied the message. The outcome {@link Delivery.Refused} means that a member has refused
+   * the message. After a refusal, the other members have received an {@link ClusterMessage.Abort}
+   * that names the refused message's sequence number.
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
@@ -156,9 +158,9 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Stops participating in the channel. Requests that are waiting for the token are cancelled, a
-   * message in flight is completed, and an open transaction is awaited. The future completes when
-   * this node no longer blocks any other node.
+   * Stops participating in the channel. This method cancels the requests that are waiting for the
+   * token, completes any message in flight, and waits for any open transaction. The future
+   * completes when this node no longer blocks any other node.
    */
   public CompletableFuture<Void> close() {
     state.onLoop(() -> {
@@ -182,7 +184,7 @@ public final class BroadcastChannel implements LockspaceListener {
     return state.sequence();
   }
 
-  /** Returns whether this node holds the token and is therefore the sender. */
+  /** Returns whether this node is the sender, which means that it holds the {@code token} lock. */
   boolean holdsToken() {
     return sending.holdsToken();
   }

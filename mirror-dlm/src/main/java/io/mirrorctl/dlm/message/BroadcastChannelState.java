@@ -59,8 +59,9 @@ final class BroadcastChannelState {
   }
 
   /**
-   * Returns whether this node has verified that no dead sender left a partly delivered message.
-   * After a member dies, the result is false until this node has acquired the token and checked.
+   * Returns whether this node has verified that no message from a dead sender is only partly
+   * delivered. After a member dies, the result is false until this node has acquired the token and
+   * repeated the check.
    */
   boolean verified() {
     return verified;

@@ -34,8 +34,8 @@ import java.util.function.Consumer;
  *   <li>The lockspace is notified when members have left or died, and when this incarnation ends.
  * </ul>
  *
- * <p>A binding serves one lockspace. No method blocks; all work runs on the event loop that the
- * membership and the lockspace share.
+ * <p>One instance serves one lockspace. No method blocks. All work runs on one event loop, which
+ * the membership and the lockspace share.
  */
 public final class BroadcastChannelWiring {
   private static final System.Logger LOG = DlmLogger.of(BroadcastChannelWiring.class);
@@ -51,9 +51,9 @@ public final class BroadcastChannelWiring {
   private volatile Optional<LockspaceChannel> joined = Optional.empty();
 
   /**
-   * Creates a binding for a lockspace that has not been joined yet.
+   * Creates the wiring for a lockspace that this node has not joined yet.
    *
-   * @param node the local node, with the standing, the session and the event loop of the membership
+   * @param node the local node, with the membership's state, session and event loop
    * @param above the listener that is notified, after the channel, when members join or leave
    * @param receiver the listener that applies the messages
    */

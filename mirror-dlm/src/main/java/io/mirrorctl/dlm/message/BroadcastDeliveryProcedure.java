@@ -19,7 +19,7 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The procedure by which the token holder delivers one message to all members and collects their
+ * The procedure by which the sending node delivers one message to all members and collects their
  * answers.
  */
 final class BroadcastDeliveryProcedure {
@@ -36,12 +36,12 @@ final class BroadcastDeliveryProcedure {
     this.watchdog = watchdog;
   }
 
-  /** Starts the watchdog for a wait on other nodes. */
+  /** Starts the watchdog timer that limits how long this node waits for other nodes. */
   void startWatchdog() {
     watchdog.start();
   }
 
-  /** Stops the watchdog after a wait on other nodes. */
+  /** Stops the watchdog timer when this node has finished waiting for other nodes. */
   void stopWatchdog() {
     watchdog.stop();
   }
@@ -120,7 +120,7 @@ final class BroadcastDeliveryProcedure {
     }
   }
 
-  /** Returns all locks except the token to their idle modes. */
+  /** Returns the message locks to their idle modes. This node keeps the token. */
   void close(Runnable next) {
     List<ResourceRequest> asks = exchange.close();
     if (asks.isEmpty()) {
@@ -132,8 +132,8 @@ final class BroadcastDeliveryProcedure {
 
   /**
    * Completes the delivery of a message whose sender died. Nodes that have already applied the
-   * message repeat their answer. A proposal is undone afterwards, because its sender can no longer
-   * complete the proposed change.
+   * message repeat their answer. If the message is a {@code Proposal}, it is undone after delivery,
+   * because the dead sender can no longer complete the proposed change.
    *
    * @param joined whether this node joined after the message was written, and therefore has nothing
    *     to apply
@@ -232,7 +232,7 @@ final class BroadcastDeliveryProcedure {
     }
   }
 
-  /** Handles the departure of the given slot's member from the lockspace. */
+  /** Handles a member that has left the lockspace. The member is identified by its slot. */
   void gone(int slot) {
     if (refusers.remove(slot) && refusers.isEmpty()) {
       Runnable next = whenGone.orElseThrow();

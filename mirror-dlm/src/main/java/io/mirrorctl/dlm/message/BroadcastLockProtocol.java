@@ -9,14 +9,14 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * The locking protocol that carries a message from the token holder to the receivers, and their
- * answers back. An implementation defines which locks are requested in which modes. See the diagram
- * in docs/protocols/messages.md.
+ * The locking protocol that carries a message from the sender to the receivers, and carries their
+ * answers back. The sender is the node that holds the {@code token} lock. An implementation defines
+ * which locks are requested in which modes. See the diagram in docs/protocols/messages.md.
  */
 interface BroadcastLockProtocol {
   /**
-   * Returns the lock resource through which this node is notified of messages. While idle, the node
-   * holds this lock in CR mode.
+   * Returns the lock resource through which this node is notified of messages. An idle node holds
+   * this lock in CR mode.
    */
   String ownAck();
 
@@ -50,6 +50,9 @@ interface BroadcastLockProtocol {
   /** Returns the lock requests of a receiver that found nothing to process. */
   List<ResourceRequest> skip();
 
-  /** Returns the resource on which a receiver that has answered waits for the sender to finish. */
+  /**
+   * Returns the lock resource that a receiver waits on after it has answered. The receiver waits
+   * there until the sender finishes.
+   */
   String waitsOn();
 }

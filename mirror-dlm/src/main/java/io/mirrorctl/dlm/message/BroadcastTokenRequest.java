@@ -2,7 +2,10 @@ package io.mirrorctl.dlm.message;
 
 import java.util.concurrent.CompletableFuture;
 
-/** One use of the token by this node, from the request for the token until its release. */
+/**
+ * A request by this node to use the {@code token} lock, which serializes senders. The request lasts
+ * until the node releases that lock.
+ */
 sealed interface BroadcastTokenRequest
     permits BroadcastTokenRequest.Single,
         BroadcastTokenRequest.Inspection,
@@ -29,8 +32,8 @@ sealed interface BroadcastTokenRequest
   }
 
   /**
-   * A request that sends no message of its own, and only checks whether a dead sender has left a
-   * partly delivered message.
+   * A request that only checks whether a dead sender has left a partly delivered message. The
+   * request sends no message of its own.
    */
   record Inspection() implements BroadcastTokenRequest {
     @Override

@@ -6,12 +6,13 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock, which each holder writes when it releases the token.
- * If the sequence numbers in this block and in the {@code message} block differ, a sender died
- * before all members had answered.
+ * The value block of the {@code token} lock, which serializes senders. Each holder writes this
+ * block when it releases the lock. If this block and the {@code message} block have different
+ * sequence numbers, a sender died before all members had answered.
  *
  * @param sequence the sequence number of the last message that every member has applied
- * @param interrupted whether a holder died and no node has yet resolved its incomplete work
+ * @param interrupted whether a holder died and no node has resolved that holder's incomplete work
+ *     yet
  */
 record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;
@@ -25,7 +26,8 @@ record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
   }
 
   /**
-   * Decodes the block. An invalid block means that the last holder died while holding the token.
+   * Decodes the value block. An invalid block means that the last holder of the {@code token} lock
+   * died without releasing the lock.
    *
    * @throws IllegalArgumentException if another version wrote the block
    */

@@ -1,15 +1,16 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The callbacks through which a channel delivers messages and requests ejections and halts. All
- * callbacks run on the event loop. {@link BroadcastChannelWiring} provides an implementation that
- * forwards ejections and halts to the membership.
+ * The callbacks of a broadcast channel. The channel uses them to deliver messages, to request a
+ * member's ejection and to halt this node. All callbacks run on the event loop. {@link
+ * BroadcastChannelWiring} provides an implementation that forwards ejection and halt requests to
+ * the cluster membership.
  */
 public interface ChannelListener extends MessageListener {
   /**
    * Requests the ejection of a member that does not answer or cannot apply a mandatory message
-   * ({@link ClusterMessage.Fact}). This method is called repeatedly while the member does not
-   * answer. The sender waits until the member is out of the lockspace.
+   * ({@link ClusterMessage.Fact}). The channel calls this method repeatedly as long as the member
+   * does not answer. The sender waits until the member is out of the lockspace.
    */
   void eject(int slot, String reason);
 

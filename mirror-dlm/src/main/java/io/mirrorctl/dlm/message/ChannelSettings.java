@@ -14,10 +14,10 @@ import java.util.function.Function;
  *
  * @param lockspace the lockspace settings, which must be the same on all members
  * @param limit how long a member may take to answer a message
- * @param first an action that loads this node's initial state, such as the state that messages
- *     modify, before the first message arrives. The action runs on the event loop in the join
- *     transaction, during which no other node sends. The transaction ends when the returned stage
- *     completes.
+ * @param first an action that loads this node's initial state before the first message arrives. An
+ *     example is the state that messages modify. The action runs on the event loop as part of the
+ *     join transaction. No other node sends messages during the join transaction. The transaction
+ *     ends when the action's returned stage completes.
  */
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {

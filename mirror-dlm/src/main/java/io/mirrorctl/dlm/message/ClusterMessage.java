@@ -17,9 +17,9 @@ import java.util.stream.IntStream;
  * member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace
  * send {@link Application} messages.
  *
- * <p>Any receiver may refuse a {@link Proposal}, and all nodes then undo the proposal. A {@link
- * Fact} reports something that has already happened, so a node halts if it cannot apply a fact
- * (docs/protocols/messages.md, Answers).
+ * <p>Any receiver may refuse a {@link Proposal}. If one receiver refuses, all nodes undo the
+ * proposal. A {@link Fact} reports something that has already happened, so a node halts if it
+ * cannot apply a fact (docs/protocols/messages.md, Answers).
  *
  * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
@@ -35,15 +35,15 @@ public sealed interface ClusterMessage {
   sealed interface Fact extends ClusterMessage {}
 
   /**
-   * Proposes that a disk become member {@code number}, or receive writes again as that member. A
-   * node accepts if it has the disk or can find it. A node refuses while earlier I/O to the disk is
-   * still in flight.
+   * Proposes to add a disk as member {@code number}, or to resume writes to the disk as that
+   * member. A node accepts if it has the disk or can find it. A node refuses if earlier I/O to the
+   * disk is still in flight.
    *
    * @param device the UUID of the disk, as stored in its superblock
    */
   record NewDisk(UUID device, int number) implements Proposal {
     /**
-     * The reason with which a node refuses if it cannot find the disk. The proposal may be retried.
+     * The refusal reason that a node gives if it cannot find the disk. The proposal may be retried.
      */
     public static final String NOT_FOUND = "not found";
 
@@ -96,7 +96,7 @@ public sealed interface ClusterMessage {
     }
   }
 
-  /** Proposes to remove a member that has no role from the array. */
+  /** Proposes to remove a member from the array. The member must not have a role. */
   record Remove(int number) implements Proposal {
     public Remove {
       checkNumber(number);
@@ -104,9 +104,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Proposes that all nodes fail a member that is failing on the sender. A node that can reach the
-   * member refuses with the reason {@code reached}. A node accepts if it cannot reach the member,
-   * or if its probe does not finish in time.
+   * Proposes that all nodes mark a member disk as failed, because the disk is failing on the
+   * sending node. If a node can reach the member, the node refuses with the reason {@code reached}.
+   * A node accepts if it cannot reach the member, or if its probe does not finish in time.
    */
   record Probe(int number) implements Proposal {
     public Probe {
@@ -116,8 +116,9 @@ public sealed interface ClusterMessage {
 
   /**
    * Reports that the sender has lost its session with a member's disk server. Each receiver tries
-   * to make the server terminate that session. A receiver that succeeds and can reach the member
-   * refuses with the reason {@code cut}. All other receivers accept.
+   * to make the server terminate the lost session. If a receiver gets the session terminated and
+   * can reach the member, it refuses the proposal with the reason {@code cut}. All other receivers
+   * accept.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -140,8 +141,8 @@ public sealed interface ClusterMessage {
     }
 
     /**
-     * Returns the number of the member that a refusal reports as too small, or an empty result for
-     * any other reason.
+     * Returns the member number from a refusal reason that reports a member as too small. Returns
+     * an empty result for any other reason.
      */
     public static OptionalInt tooSmall(String reason) {
       try {
@@ -164,8 +165,8 @@ public sealed interface ClusterMessage {
 
   /**
    * A message from an application to its instances on the other nodes. The channel does not
-   * interpret the content. The message is refused in the lockspace of an array, and by nodes that
-   * run the first release.
+   * interpret the content. Nodes refuse this message in an array's lockspace. Nodes that run the
+   * first release always refuse it.
    *
    * @param content at most {@link #MAX_BYTES} bytes
    */
@@ -191,8 +192,9 @@ public sealed interface ClusterMessage {
   record ResyncStart() implements Proposal {}
 
   /**
-   * The first step of a change of members. Receivers start no new member I/O, wait for I/O to the
-   * remaining members, and abandon I/O to the failing members.
+   * The first step of a change to the set of member disks. Receivers start no new I/O to any
+   * member. They wait for in-flight I/O to the remaining members, and abandon I/O to the failing
+   * members.
    *
    * @param events the event count that the superblocks will have at the next step
    * @param failing the numbers of the failed members; empty for other kinds of change
@@ -217,8 +219,8 @@ public sealed interface ClusterMessage {
 
   /**
    * Announces that the superblocks have changed and are durable on all remaining members. Receivers
-   * read and adopt the new superblocks. This message is the second step of a change of members, and
-   * the only step of a change that does not affect I/O.
+   * read and adopt the new superblocks. This message is the second step of a change to the set of
+   * member disks. If a change does not affect I/O, this message is its only step.
    *
    * @param events the event count in the new superblocks
    * @param source the number of a member that has the new superblock
@@ -231,7 +233,7 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * The last step of a change of members, which resumes I/O.
+   * The last step of a change to the set of member disks. This message resumes I/O.
    *
    * @param events the event count of the previous step
    */

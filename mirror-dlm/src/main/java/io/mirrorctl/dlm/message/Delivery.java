@@ -5,12 +5,12 @@ public sealed interface Delivery {
 
   /**
    * Every member of the lockspace has applied the message or has left the lockspace. A proposal is
-   * already final if the sender released the token after it. Within a transaction, a proposal
-   * becomes final with the next message or when the transaction ends. The proposal is undone if the
-   * sender dies before it is final.
+   * already final if the sender released the {@code token} lock after sending the proposal. Within
+   * a transaction, a proposal becomes final with the next message or when the transaction ends. If
+   * the sender dies before a proposal is final, the proposal is undone.
    *
-   * @param losses the failures that the receivers of a {@link ClusterMessage.DiskOperationGate}
-   *     reported
+   * @param losses the disk failures that receivers reported in their answers to a {@link
+   *     ClusterMessage.Hold}
    */
   record Delivered(MemberFailureReport losses) implements Delivery {}
 
@@ -30,8 +30,9 @@ public sealed interface Delivery {
 
   /**
    * This node's participation in the lockspace ended before all members had answered. If any member
-   * has received the message, all members will receive it. A proposal is then undone, unless the
-   * sender had already released the token and only missed the confirmation.
+   * has received the message, all members will receive it. If the message is a proposal, the
+   * members undo it. The proposal is not undone if the sender had already released the {@code
+   * token} lock and only missed the confirmation.
    */
   record Lost(String reason) implements Delivery {}
 }

@@ -1,12 +1,12 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The failures of member disks that the receivers of a {@link ClusterMessage.DiskOperationGate}
- * report.
+ * The failures of member disks that receivers report in their answers to a {@link
+ * ClusterMessage.Hold}.
  *
  * @param failing the numbers of the members that are failing on the receivers as well
- * @param missed whether a write did not reach every member, in which case the change of members
- *     must not mark any member as in sync
+ * @param missed whether a write did not reach every member; if true, the change of members must not
+ *     mark any member as in sync
  */
 public record MemberFailureReport(Bits256 failing, boolean missed) {
   /** A report without failures. */

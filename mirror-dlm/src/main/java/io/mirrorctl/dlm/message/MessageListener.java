@@ -10,12 +10,13 @@ import java.util.function.Consumer;
 public interface MessageListener {
   /**
    * Applies a message from another node, or refuses a proposal. The sender continues when the
-   * future has completed on every receiver; if the future does not complete, this node is ejected.
+   * future has completed on every receiver. This node is ejected if its future does not complete.
    * This node halts if it refuses a {@link ClusterMessage.Fact} or if the future for a fact fails.
    * If the future for a proposal fails, the proposal is refused.
    *
-   * <p>Each message is delivered once and in the same order on all nodes. A message is never
-   * delivered while another is being applied, or during a transaction of this node.
+   * <p>Each message is delivered once and in the same order on all nodes. The channel never
+   * delivers a message before the previous one has been applied, or during a transaction of this
+   * node.
    */
   CompletableFuture<Answer> receive(Envelope envelope);
 

@@ -8,8 +8,8 @@ import java.util.List;
 /**
  * The receiving side of a broadcast channel. The receiver runs one round whenever another node
  * requests this node's {@code ack} lock in EX mode. In each round, the receiver reads the message,
- * applies it completely, and answers. This node is always notified of the next message before the
- * next sender could mistake the previous answer for a new one.
+ * applies it completely, and answers. This node is always notified of a new message early enough
+ * that the sender cannot mistake this node's previous answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {
@@ -51,8 +51,8 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for a sender that does not finish. The wait continues if this node's answer is
-   * anything other than a plain acceptance, because the sender still has to read that answer.
+   * Stops waiting for a sender that does not finish. The receiver stops waiting only if its answer
+   * was a plain acceptance, because the sender still has to read any other answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

@@ -15,13 +15,13 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. The sender queues send requests and acquires the token
- * for one request at a time.
+ * The sending side of a broadcast channel. The sender queues send requests. It acquires the {@code
+ * token} lock, which serializes senders, for one request at a time.
  *
- * <p>Normally, a message is published in the same commit that acquires the token. If another sender
- * may have died in the middle of a delivery, the node first checks the {@code message} lock for a
- * message that some members have not answered. The node completes that delivery before sending
- * anything else. See docs/protocols/messages.md.
+ * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. If
+ * another sender may have died during a delivery, this node first checks the {@code message} lock
+ * for a message that some members have not answered. This node completes an interrupted delivery
+ * before it sends anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
@@ -33,8 +33,8 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether the token was requested together with the message, so that one commit can both grant
-   * the token and publish the message.
+   * Whether this node requested the {@code token} lock together with the message, so that one
+   * commit can both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -43,8 +43,8 @@ final class MessageSender {
   private boolean holds;
 
   /**
-   * Whether the release of the token has been requested but not yet confirmed. The token may
-   * already be free or held by another node.
+   * Whether this node has requested the release of the {@code token} lock but has no confirmation
+   * yet. The lock may already be free or held by another node.
    */
   private boolean releasingToken;
 
@@ -113,7 +113,7 @@ final class MessageSender {
     }
   }
 
-  /** Rejects new requests and cancels the requests that are waiting for the token. */
+  /** Rejects new requests and cancels the requests that are waiting for the {@code token} lock. */
   void close() {
     closing = true;
     var dropped = List.copyOf(queue);
@@ -124,7 +124,7 @@ final class MessageSender {
 
   /**
    * Handles the death of a member. The dead member may have left a partly delivered message, unless
-   * this node is certain to hold the token.
+   * this node definitely holds the {@code token} lock.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -201,8 +201,8 @@ final class MessageSender {
   }
 
   /**
-   * Requests the token and publishes the message in one batch. This common path takes a single
-   * commit if the token is free.
+   * Requests the {@code token} lock and publishes the message in one batch. This common path takes
+   * a single commit if the lock is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
@@ -250,7 +250,10 @@ final class MessageSender {
     onChange.run();
   }
 
-  /** Waits for the token. The node keeps receiving in the meantime. */
+  /**
+   * Waits for the {@code token} lock, which grants the right to send. The node keeps receiving
+   * messages during the wait.
+   */
   private void requestToken() {
     asks = true;
     state.run(
@@ -277,7 +280,7 @@ final class MessageSender {
 
   /**
    * Completes any partly delivered message that a dead sender has left. This node must hold the
-   * token.
+   * {@code token} lock.
    */
   private void verify() {
     if (state.end().isPresent()) {
@@ -376,8 +379,8 @@ final class MessageSender {
   }
 
   /**
-   * Releases the token and reports the outcome. The outcome of a proposal is reported only after
-   * the release, because the release makes the proposal final.
+   * Releases the {@code token} lock and reports the outcome of the send. The outcome of a proposal
+   * is not reported until the lock is released, because the release makes the proposal final.
    */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;
@@ -390,7 +393,7 @@ final class MessageSender {
     }
   }
 
-  /** Publishes a message for the transaction that holds the token. */
+  /** Publishes a message for the transaction that holds the {@code token} lock. */
   void publish(ClusterMessage message, boolean last, Consumer<Delivery> told) {
     rounds.publish(
         message,

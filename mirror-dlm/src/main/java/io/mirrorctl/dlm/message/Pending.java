@@ -14,8 +14,8 @@ public final class Pending<T> {
 
   /**
    * Returns the outcome. On a channel from {@code LockManager}, cancelling this future or letting
-   * it time out has the same effect as {@link #cancel}. Doing so also ends any transaction that has
-   * begun in the meantime.
+   * it time out has the same effect as {@link #cancel}. If a transaction has begun in the meantime,
+   * the cancellation or timeout also ends that transaction.
    */
   public CompletableFuture<T> outcome() {
     return outcome;
@@ -23,7 +23,7 @@ public final class Pending<T> {
 
   /**
    * Cancels the request if that is still possible. The outcome shows whether the cancellation
-   * succeeded. A message that any node may have seen is delivered to completion.
+   * succeeded. If any node may already have seen the message, the channel completes the delivery.
    */
   public void cancel() {
     cancel.run();

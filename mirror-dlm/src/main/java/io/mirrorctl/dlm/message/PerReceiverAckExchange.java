@@ -48,8 +48,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Collects the answers of the current members. A node that is not a member now cannot join the
-   * exchange before the token is released.
+   * Collects the answers of the current members. No other node can join the exchange until the
+   * sender releases the {@code token} lock.
    */
   @Override
   public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
@@ -124,9 +124,9 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Returns the lock requests that repeat the last answer. The node that requested the {@code ack}
-   * lock may have died. If this node left the lock unchanged, it would not be notified of the next
-   * request.
+   * Returns the lock requests that repeat this node's last answer. The node that requested the
+   * {@code ack} lock may have died. This node must still change its {@code ack} lock, or it would
+   * not be notified of the next request.
    */
   @Override
   public List<ResourceRequest> skip() {

@@ -51,9 +51,9 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given windows. The mask covers the parts of the last window,
-   * rounded outwards to whole granules. The first window needs no mask, because its parts were
-   * included in an earlier announcement.
+   * Creates the announcement for the given resync windows. The mask selects the parts of the last
+   * window, rounded outwards to whole granules (the sectors of one mask bit). The first window
+   * needs no mask, because an earlier announcement included its parts.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();

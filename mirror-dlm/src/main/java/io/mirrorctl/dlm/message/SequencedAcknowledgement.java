@@ -6,9 +6,8 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A receiver's answer to a message, together with that message's sequence number. The answer is
- * stored as the note of the receiver's lock entry on its {@code ack} resource; see
- * docs/reference/formats.md.
+ * A receiver's answer to a message, together with that message's sequence number. The receiver
+ * stores the answer in the note field of its {@code ack} lock entry; see docs/reference/formats.md.
  */
 record SequencedAcknowledgement(int sequence, Answer answer) {
   private static final int AT_ANSWER = 4;

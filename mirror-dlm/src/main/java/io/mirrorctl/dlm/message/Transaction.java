@@ -3,16 +3,16 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A sequence of messages from one node that is not interleaved with messages from other nodes,
- * because the node holds the token throughout. Only one message may be in flight at a time. Sending
- * another message concurrently, or after the end of the transaction, fails with {@link
- * IllegalStateException}. Methods may be called from any thread; futures complete on the event
- * loop.
+ * A sequence of messages that one node sends without any messages from other nodes in between. The
+ * node holds the {@code token} lock, which serializes senders, for the whole transaction. Only one
+ * message may be in flight at a time. A send fails with {@link IllegalStateException} if another
+ * message is in flight or the transaction has ended. Methods may be called from any thread; futures
+ * complete on the event loop.
  */
 public interface Transaction {
   /**
    * Returns whether a node died during its transaction and no node has called {@link #settled}
-   * since. In that case, the dead node's transaction may be incomplete.
+   * since. If the result is true, the dead node's transaction may be incomplete.
    */
   boolean interrupted();
 
@@ -31,6 +31,9 @@ public interface Transaction {
    */
   CompletableFuture<Delivery> finish(ClusterMessage message);
 
-  /** Releases the token once the message in flight, if any, has completed. */
+  /**
+   * Ends the transaction by releasing the {@code token} lock. If a message is in flight, the lock
+   * is released after that message has completed.
+   */
   CompletableFuture<Void> end();
 }

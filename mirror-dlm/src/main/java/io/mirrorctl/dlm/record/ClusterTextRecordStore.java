@@ -25,15 +25,16 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A collection of named text records of one kind that the nodes of a cluster share. Each record
- * holds at most {@link #MAX_BYTES} bytes.
+ * A collection of named text records that the nodes of a cluster share. All records in a collection
+ * are of the same kind. Each record holds at most {@link #MAX_BYTES} bytes.
  *
- * <p>A change succeeds only if the record has the version that the writer expects and the writer is
- * still in the cluster; one commit checks both conditions. Versions restart when a record is
- * removed, so a node that removes a record must hold a lock that excludes other writers.
+ * <p>A change succeeds only if the record has the expected version and the writer is still in the
+ * cluster. One commit checks both the version and the writer's membership. A record's version
+ * restarts when the record is removed. A node must therefore hold a lock that excludes other
+ * writers when it removes a record.
  *
  * <p>Threading: methods may be called from any thread. Futures complete, and changes are reported,
- * on the node's event loop. While the servers are unreachable, all operations wait. Once the
+ * on the node's event loop. All operations wait as long as the servers are unreachable. Once the
  * session is lost, all operations fail with a {@link StoreException}.
  */
 public final class ClusterTextRecordStore {
@@ -124,8 +125,8 @@ public final class ClusterTextRecordStore {
   }
 
   /**
-   * Runs a task whenever a record may have changed. The watch is active from the completion of the
-   * returned future until it is closed.
+   * Runs a task whenever a record may have changed. The watch becomes active when the returned
+   * future completes, and stays active until the caller closes the watch.
    */
   public CompletableFuture<StoreWatch> watch(Runnable task) {
     node.store()
@@ -211,8 +212,8 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Creates the parent entry for the first record of this kind. It is harmless if another node
-     * creates the entry concurrently.
+     * Creates the parent entry, which is needed for the first record in this collection. It is
+     * harmless if another node creates the entry concurrently.
      */
     private void createParent() {
       commit(

@@ -6,9 +6,9 @@ public sealed interface CommitResult {
   /**
    * All operations were applied.
    *
-   * @param order the position of the commit in the total order of all commits, which increases
-   *     monotonically. The position is always 0 on a session that is borrowed from an application's
-   *     ZooKeeper client, because that client does not report it.
+   * @param order the commit's position in the total order of all commits; positions increase
+   *     monotonically. The position is always 0 if the session is borrowed from an application's
+   *     ZooKeeper client, because that client does not report positions.
    */
   record Committed(long order) implements CommitResult {}
 

@@ -7,13 +7,13 @@ public enum SessionEvent {
    */
   SUSPENDED,
   /**
-   * A server responds again, and the session has survived. Changes made in the meantime were not
-   * reported.
+   * A server responds again, and the session has survived. Changes that happened during the outage
+   * were not reported.
    */
   RECONNECTED,
   /**
-   * The session has ended, either because the servers reported so or because they were silent for
-   * too long. No further events follow.
+   * The session has ended: either the servers reported its end, or they did not respond for too
+   * long. No further events follow.
    */
   LOST
 }

@@ -7,23 +7,24 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A small tree of versioned entries that several nodes share, accessed through one session of this
- * node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation
+ * A small tree of versioned entries that several nodes share. This node accesses the tree through
+ * one session. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation
  * decides how paths map to locations below its own root.
  *
- * <p>The commits of all sessions are totally ordered. A session sees commits in that order, but
- * possibly with a delay. A read may miss recent commits of other sessions. A read always reflects
- * the session's own commits, and every commit that the session has already seen in a response or
- * change notification.
+ * <p>The commits of all sessions are totally ordered. Every session sees the commits in the same
+ * order, but possibly with a delay. A read may miss recent commits of other sessions. A read always
+ * reflects the session's own commits. A read also reflects every commit that the session has
+ * already seen in a response or change notification.
  *
  * <p>An instance represents one session. When the session is lost, all requests in flight and all
  * later requests fail with {@link SessionLostException}. A new session requires a new instance.
  *
- * <p>Threading: methods may be called from any thread. Futures complete, and changes and session
- * events are reported, on the store's event loop. Responses and notifications are delivered in the
- * order in which they arrived from the servers. A change is reported before the response to any
- * read that saw it, and before the response to any later commit. A change made by this session's
- * own commit is reported before the response to that commit.
+ * <p>Threading: methods may be called from any thread. The store's event loop completes the futures
+ * and reports changes and session events. Responses and notifications are delivered in the order in
+ * which they arrived from the servers. If a read sees a change, the store reports the change before
+ * it completes the read. The store also reports a change before it completes any later commit. When
+ * this session's own commit makes a change, the store reports the change before it completes that
+ * commit.
  */
 public interface Store extends AutoCloseable {
   /**
@@ -62,13 +63,13 @@ public interface Store extends AutoCloseable {
   /**
    * Applies the operations atomically, as one commit. The store never retries a commit. If the
    * connection is lost before the response arrives, the future fails with {@link
-   * OutcomeUnknownException}. To learn the outcome, the caller reads the entries after the session
-   * has {@link SessionEvent#RECONNECTED}; by then, the commit has either been applied or never will
-   * be. A commit that is requested while the connection is down fails immediately, also with {@code
-   * OutcomeUnknownException}.
+   * OutcomeUnknownException}. To find out whether a commit was applied, the caller waits for {@link
+   * SessionEvent#RECONNECTED} and reads the entries. Once the session has reconnected, the commit
+   * has either been applied or never will be. If the connection is already down, a commit fails
+   * immediately with {@code OutcomeUnknownException}.
    *
    * <p>An operation may depend on earlier operations in the list. For example, if an entry is put
-   * twice, its version has advanced by one between the two operations.
+   * twice, the second put sees a version that is higher by one.
    *
    * @param ops at least one operation
    * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
@@ -77,11 +78,11 @@ public interface Store extends AutoCloseable {
   CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 
   /**
-   * Reports every future commit that creates, changes or deletes the entry at the path or, with
-   * {@link WatchDepth#SUBTREE}, any entry below it. Earlier commits that this session had not yet
-   * seen may be reported too. Changes made while the connection was down are not reported. After
-   * {@link SessionEvent#RECONNECTED} the watch is active again, and its owner must reread the
-   * entries that it depends on.
+   * Reports every future commit that creates, changes or deletes the entry at the path. With {@link
+   * WatchDepth#SUBTREE}, the watch also covers all entries below the path. The watch may also
+   * report earlier commits if this session had not seen them yet. Changes made during a connection
+   * outage are not reported. After {@link SessionEvent#RECONNECTED}, the watch is active again, and
+   * the caller must reread the entries that it depends on.
    *
    * @return a future that completes once no later commit can be missed
    */

@@ -53,8 +53,8 @@ public sealed interface StoreOp {
   record Create(String path, Bytes data, Lifetime life) implements StoreOp {}
 
   /**
-   * Replaces the data of an entry. Succeeds only if the entry has the given version, which then
-   * {@linkplain EntryVersionArithmetic#next advances}.
+   * Replaces the data of an entry and {@linkplain EntryVersionArithmetic#next advances} its
+   * version. Succeeds only if the entry currently has the given version.
    */
   record Put(String path, Bytes data, int version) implements StoreOp {}
 

@@ -23,7 +23,10 @@ public final class CuratorStoreConnector {
   private final CuratorFramework curator;
   private final String root;
 
-  /** Borrows a client for stores at {@code root}, which is relative to the client's namespace. */
+  /**
+   * Creates a connector that uses the application's Curator client. The stores are located at
+   * {@code root}, which is relative to the client's namespace.
+   */
   public CuratorStoreConnector(CuratorFramework curator, String root) {
     this.curator = curator;
     this.root = StorePath.entry(root);
@@ -66,8 +69,9 @@ public final class CuratorStoreConnector {
   }
 
   /**
-   * Queries the client's ACL provider by building a request that is never sent. The path includes
-   * the namespace, as it does when Curator's own recipes create a znode.
+   * Returns the ACL that the client's ACL provider assigns to a path. To obtain the ACL, this
+   * method builds a request but never sends it. The path includes the Curator namespace, to match
+   * how Curator's own recipes create a znode.
    */
   private List<ACL> aclOf(String path) {
     try {

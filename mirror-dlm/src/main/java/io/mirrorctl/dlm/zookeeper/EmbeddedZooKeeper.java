@@ -35,11 +35,12 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   /**
    * The configuration of an embedded server.
    *
-   * @param directory the data directory, which is created if it is missing and can be used by only
-   *     one process at a time
+   * @param directory the data directory, which is created if it is missing; only one process at a
+   *     time can use the directory
    * @param host the address to listen on
-   * @param port the port to listen on; 0 selects the port last used with the directory if that port
-   *     is free, and any free port otherwise
+   * @param port the port to listen on, or 0 for an automatic choice. With 0, the server reuses the
+   *     port that it last used with this directory, if that port is free. Otherwise, the server
+   *     takes any free port
    * @param tick the tick time; session timeouts range from 2 to 20 ticks
    */
   public record Options(Path directory, String host, int port, Duration tick) {

@@ -151,8 +151,8 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Classifies a failed TLS handshake. A server without TLS may simply close the connection, just
-   * like a server that is shutting down.
+   * Classifies a failed TLS handshake. A closed connection is ambiguous: the server may not use
+   * TLS, or it may be shutting down.
    */
   private Finding ofFailedHandshake(InetSocketAddress address, IOException failure) {
     if (server(failure) == Server.DISTRUST) {
@@ -239,8 +239,8 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Waits briefly for a TLS alert before anything is sent, because the server's alert may be lost
-   * if the connection breaks during a write.
+   * Waits briefly for a TLS alert from the server before sending anything. If this node wrote
+   * first, the connection could break during the write and the alert could be lost.
    */
   private static void awaitRefusal(SSLSocket socket) throws IOException {
     socket.setSoTimeout(REFUSAL_MILLIS);

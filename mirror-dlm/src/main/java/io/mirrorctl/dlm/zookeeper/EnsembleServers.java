@@ -21,10 +21,11 @@ import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * A tracker for the servers of an ensemble, which may be replaced one by one through dynamic
- * reconfiguration. The locally configured list is the starting point. A server that joins the
- * ensemble is added if it responds at the address given in its configuration, and a server that
- * leaves is removed. Addresses that are unreachable from this host therefore have no effect.
+ * A tracker for the current servers of a ZooKeeper ensemble. Dynamic reconfiguration may replace
+ * the servers one by one. The tracker starts with the locally configured list of servers. When a
+ * server joins the ensemble, the tracker adds it only if it responds at its configured address.
+ * When a server leaves the ensemble, the tracker removes it. An address that this host cannot reach
+ * is therefore never added.
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -24,8 +24,8 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.proto.CreateRequest;
 
 /**
- * The current session of an application's ZooKeeper client. The session outlives the store, so
- * closing the store removes its ephemeral znodes and watches explicitly.
+ * The current session of an application's ZooKeeper client. The session outlives the store, so the
+ * store must explicitly remove its ephemeral znodes and watches when it is closed.
  *
  * <p>Once this store has tried to create an ephemeral znode at a path, no other store may create an
  * ephemeral znode at that path.
@@ -36,8 +36,8 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   private static final VoidCallback IGNORED = (_, _, _) -> {};
 
   /**
-   * Identifies a watch on the server. The server keeps one watch per session and znode, so only the
-   * last store that uses the watch may remove it.
+   * The identity of a watch on the server. The server keeps only one watch per session and znode.
+   * If several stores share a watch, only the last remaining store may remove it.
    */
   private record ServerWatch(long session, String znode) {}
 
@@ -60,8 +60,9 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Subscribes to session events by watching an unused path. Unlike Curator's listeners, a watcher
-   * receives these events in order with the replies, and only for this session.
+   * Subscribes to session events by watching an unused path. A watcher is used instead of a Curator
+   * listener, because a watcher receives session events in order with the replies. A watcher also
+   * receives only the events of this session.
    */
   void subscribe(String unusedPath) throws KeeperException {
     var reply = new CompletableFuture<Integer>();

@@ -25,7 +25,10 @@ record RootZnode(String path) {
     return entry.equals(StorePath.ROOT) ? path : path + entry;
   }
 
-  /** Returns the entry path of a znode, or {@link StorePath#ROOT} for the root itself. */
+  /**
+   * Converts a znode path into the path of the store entry. The root znode maps to {@link
+   * StorePath#ROOT}.
+   */
   String entry(String znode) {
     return znode.length() == path.length() ? StorePath.ROOT : znode.substring(path.length());
   }

@@ -145,8 +145,8 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   /**
    * Starts the client and waits for the first response.
    *
-   * @return SyncConnected or the state that was reported instead; Disconnected if there was no
-   *     response in time
+   * @return the first reported state, normally SyncConnected; Disconnected if there was no response
+   *     in time
    */
   KeeperState start(Duration timeout) throws InterruptedException, StoreException {
     curator.start();
@@ -181,7 +181,8 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Ends the session on a dedicated thread, which keeps the process alive until it has finished.
+   * Ends the session on a dedicated thread. The process does not exit until that thread has
+   * finished.
    */
   @Override
   public void close() {

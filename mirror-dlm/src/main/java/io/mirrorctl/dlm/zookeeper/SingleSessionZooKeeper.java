@@ -15,8 +15,8 @@ import org.apache.zookeeper.proto.ReplyHeader;
 import org.apache.zookeeper.proto.RequestHeader;
 
 /**
- * A ZooKeeper client that is bound to a single session. Commits are sent through this client,
- * because Curator would send them on its current session, which may be a newer one.
+ * A ZooKeeper client that is bound to a single session. Commits use this client instead of Curator,
+ * because Curator's current session may be newer than the store's session.
  */
 @SuppressWarnings("try") // ZooKeeper declares that close() may throw InterruptedException.
 final class SingleSessionZooKeeper extends ZooKeeper {

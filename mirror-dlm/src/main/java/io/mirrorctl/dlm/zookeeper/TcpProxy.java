@@ -105,14 +105,17 @@ public final class TcpProxy implements AutoCloseable {
     }
   }
 
-  /** Closes the connection at the next request other than a ping, before the server receives it. */
+  /**
+   * Closes the connection when the client sends its next request, so that the server never receives
+   * that request. Pings do not count as requests.
+   */
   public void loseNextRequest() {
     fault = Fault.LOSE_NEXT_REQUEST;
   }
 
   /**
-   * Closes the connection at the next response other than a ping response, before the client
-   * receives it.
+   * Closes the connection when the server sends its next response, so that the client never
+   * receives that response. Ping responses do not count.
    */
   public void loseNextAnswer() {
     fault = Fault.LOSE_NEXT_ANSWER;

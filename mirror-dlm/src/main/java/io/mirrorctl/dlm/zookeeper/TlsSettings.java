@@ -24,8 +24,8 @@ import org.apache.zookeeper.common.X509Util;
  */
 final class TlsSettings {
   /**
-   * The enabled protocols. Servers up to 3.8 accept only TLS 1.2 by default, whereas the client
-   * would offer only TLS 1.3.
+   * The enabled TLS protocol versions. By default, ZooKeeper servers up to 3.8 accept only TLS 1.2,
+   * and the client offers only TLS 1.3.
    */
   private static final String PROTOCOLS = "TLSv1.3,TLSv1.2";
 
@@ -90,8 +90,9 @@ final class TlsSettings {
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw file.unusable(e);
     }
-    if (!trustsAnybody) { // A trust store has no trusted certificate if, for example, it is a CA
-                          // certificate that "openssl pkcs12" has exported.
+    // A trust store has no trusted certificate if, for example, it is a CA certificate that
+    // "openssl pkcs12" has exported.
+    if (!trustsAnybody) {
       throw file.unusable(
           "has no certificate that Java would trust; use the authority's certificate as a .pem file");
     }

@@ -145,8 +145,8 @@ final class ZooKeeperConnector {
   }
 
   /**
-   * Verifies that the servers support persistent watches. Old servers accept every other request,
-   * so without this check a node would fail only after joining the cluster.
+   * Verifies that the servers support persistent watches. Without this check, a node would join the
+   * cluster and fail later, because old servers accept all other kinds of request.
    */
   private static void checkPersistentWatchSupport(SingleSessionCurator connection, RootZnode root)
       throws Exception {
@@ -231,8 +231,8 @@ final class ZooKeeperConnector {
     try {
       AppConfigurationEntry[] logins =
           Configuration.getConfiguration().getAppConfigurationEntry(JAAS_SECTION);
-      if (logins
-          == null) { // Without this section, ZooKeeper's client would continue unauthenticated.
+      // Without this section, ZooKeeper's client would continue unauthenticated.
+      if (logins == null) {
         throw new StoreException(
             Kind.FILE_UNUSABLE,
             "JAAS configuration %s has no section %s".formatted(file, JAAS_SECTION));

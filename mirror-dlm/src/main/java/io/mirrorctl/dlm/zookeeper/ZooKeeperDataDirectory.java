@@ -24,9 +24,9 @@ final class ZooKeeperDataDirectory {
   private static final int MAX_PORT = 0xffff;
 
   /**
-   * The directories that this process has locked. The set prevents a second attempt to open a lock
-   * file, because closing any channel of a file releases all locks that the process holds on that
-   * file.
+   * The directories that this process has locked. The set keeps the process from opening the same
+   * lock file twice. Closing a second channel to a lock file would release all of the process's
+   * locks on that file.
    */
   private static final Set<Path> CLAIMED = ConcurrentHashMap.newKeySet();
 

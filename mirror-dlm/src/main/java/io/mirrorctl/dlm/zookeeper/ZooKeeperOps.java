@@ -22,13 +22,13 @@ final class ZooKeeperOps {
   private ZooKeeperOps() {}
 
   /**
-   * Translates a commit into ZooKeeper operations. A write that would leave its znode at version -1
-   * is repeated, so that no client sees that version. The repeated write goes at the end of the
-   * transaction, so that the other operations keep their indices.
+   * Translates a commit into ZooKeeper operations. If a write would leave its znode at version -1,
+   * the write is repeated so that no client sees version -1. The repeated write goes at the end of
+   * the transaction, so that the other operations keep their indices.
    *
-   * <p>On servers that skip version -1 themselves (ZOOKEEPER-4743), the znode ends up at version 1
-   * instead of 0. The writer then sees what looks like a concurrent change that stored the same
-   * data.
+   * <p>Some servers skip version -1 themselves (ZOOKEEPER-4743), and on those servers the repeated
+   * write leaves the znode at version 1 instead of 0. To the writer, the extra version looks like a
+   * concurrent change that stored the same data.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {
@@ -44,8 +44,8 @@ final class ZooKeeperOps {
   }
 
   /**
-   * Returns a transaction that advances a znode from version -1 to 0. The check rolls the write
-   * back if the znode had any other version.
+   * Returns a transaction that advances a znode from version -1 to 0. The transaction includes a
+   * check that rolls back the write if the znode was not at version -1.
    */
   static List<org.apache.zookeeper.Op> advanceToZero(String znode, byte[] data) {
     return List.of(

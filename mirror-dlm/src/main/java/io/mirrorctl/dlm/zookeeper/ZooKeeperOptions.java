@@ -7,18 +7,19 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * The location of a store in ZooKeeper and the settings for connecting to it. A node has one
- * connection, or two while it rejoins, and the servers' {@code maxClientCnxns} must allow for them.
+ * The location of a store in ZooKeeper and the settings for connecting to it. A node normally has
+ * one connection, but has two when it is rejoining the cluster. The servers' {@code maxClientCnxns}
+ * setting must allow two connections per node.
  *
  * @param connectString the servers of one ensemble, as a comma-separated list of {@code host:port}
  * @param root the path of the znode below which all data is stored; it is created if it is missing
  * @param sessionTimeout the requested session timeout; the servers grant between 2 and 20 of their
  *     ticks
  * @param connectTimeout how long to keep trying to connect
- * @param user a file with one line, {@code name:password}, that names the ZooKeeper user (scheme
- *     digest) that owns all znodes. Without this file, the znodes are open to any client that can
- *     reach the servers. The servers reject unauthenticated clients if they have {@code
- *     enforce.auth.enabled=true} and {@code enforce.auth.schemes=digest}.
+ * @param user a file with one line, {@code name:password}, for ZooKeeper's digest scheme. The user
+ *     in this file owns all znodes. Without a user file, the znodes are open to any client that can
+ *     reach the servers. Servers that are configured with {@code enforce.auth.enabled=true} and
+ *     {@code enforce.auth.schemes=digest} reject unauthenticated clients.
  * @param tls the TLS settings, for servers that are reached through their secure port
  * @param sasl whether to log in with SASL, as specified in the section "Client" of the JVM's JAAS
  *     configuration; the SASL user owns all znodes

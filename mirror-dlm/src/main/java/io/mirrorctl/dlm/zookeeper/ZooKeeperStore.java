@@ -43,11 +43,11 @@ import org.apache.zookeeper.data.Stat;
  * A {@link Store} that is backed by one ZooKeeper session.
  *
  * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the
- * store sends a barrier, which is a commit that changes nothing, before any other request. {@link
- * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. After the barrier, all
- * reads see everything that any session committed earlier; ZooKeeper's {@code sync} does not
- * guarantee this during a leader change. In addition, every request that this session sent before
- * the barrier has either been applied or never will be.
+ * store first sends a barrier. A barrier is a commit that changes nothing. {@link
+ * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. A read after the
+ * barrier sees all earlier commits of all sessions. ZooKeeper's {@code sync} cannot replace the
+ * barrier, because {@code sync} may miss commits during a leader change. In addition, every request
+ * that this session sent before the barrier has either been applied or never will be.
  *
  * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper:
  *
@@ -55,10 +55,10 @@ import org.apache.zookeeper.data.Stat;
  *   <li>Every commit passes through the leader's log, even a commit that fails. The response to a
  *       commit therefore follows all earlier changes.
  *   <li>On one connection, a server sends watch events before later responses.
- *   <li>A server refuses sessions that have seen a newer state than its own, so no session sees the
- *       tree revert.
- *   <li>The leader refuses requests from sessions that have ended, and requests that arrive through
- *       a server that the session has left.
+ *   <li>A server refuses a session that has seen a newer state than the server has. A session
+ *       therefore never sees the tree revert.
+ *   <li>The leader refuses requests from sessions that have ended. The leader also refuses a
+ *       request that arrives through the session's previous server.
  *   <li>After reconnecting, the client registers its watches again before it sends anything else.
  * </ul>
  *
@@ -75,8 +75,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The divisor that is applied to the session timeout to obtain the retry delay for a request that
-   * overloaded servers have throttled.
+   * The number of retry delays that fit into one session timeout. The retry delay applies when
+   * overloaded servers throttle a request.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -94,8 +94,8 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The sequence number of the most recent barrier. Responses to earlier barriers are ignored,
-   * because they prove nothing about requests that were sent later.
+   * The sequence number of the most recent barrier (an empty commit). Responses to earlier barriers
+   * are ignored, because an earlier barrier does not cover the requests that followed it.
    */
   private int lastBarrier;
 
@@ -188,9 +188,9 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Advances a znode to version 0 and reads it again. This step is needed if another program has
-   * left the znode at version -1, because ZooKeeper treats -1 as "any version" and a commit could
-   * not check it.
+   * Advances a znode from version -1 to version 0 and reads it again. Another program may have left
+   * the znode at version -1. A commit cannot check for version -1, because ZooKeeper treats -1 as
+   * "any version".
    */
   private void advanceAndRead(
       String znode, byte[] data, PendingRequest<Optional<StoreEntry>> asked) {

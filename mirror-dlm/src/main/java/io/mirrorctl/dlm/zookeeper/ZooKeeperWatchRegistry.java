@@ -16,8 +16,9 @@ import org.apache.zookeeper.Watcher;
 
 /**
  * The table of a session's watches. The servers keep one watch for each path and depth, regardless
- * of the number of listeners. Listeners must share a watch, because ZooKeeper's client can remove
- * one of several watchers from a path only locally, and the servers would keep sending events.
+ * of the number of listeners. Listeners must therefore share one watcher. If a path had several
+ * watchers, ZooKeeper's client could remove a single watcher only locally, and the servers would
+ * keep sending events.
  *
  * <p>Threading: the table is confined to the event loop.
  */
@@ -51,7 +52,8 @@ final class ZooKeeperWatchRegistry {
   }
 
   /**
-   * Adds a listener, which is notified as soon as the watch has been {@link #register registered}.
+   * Adds a listener. The listener starts to receive changes once the watch has been {@link
+   * #register registered}.
    */
   void add(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);

@@ -41,8 +41,8 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for completions. A request that takes longer is rare, and
-   * another thread waits for it.
+   * How long the calling thread waits for I/O completions. Requests rarely take longer than this
+   * limit, and another thread waits for those that do.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 

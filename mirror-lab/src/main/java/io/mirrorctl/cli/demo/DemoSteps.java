@@ -34,8 +34,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. The steps set up a mirror and its nodes. The last node
- * is the one that keeps running.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. When a scenario
+ * kills a node, the last node keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");

@@ -67,9 +67,9 @@ final class IscsiFailoverScenario {
   }
 
   /**
-   * Returns a free port at a random loopback address. The node opens the port only once a target
-   * exists. No other process is likely to take the port before then, because no other process is
-   * likely to use that address.
+   * Returns a free port at a random loopback address. The node does not open the port until an
+   * iSCSI target exists. Another process is unlikely to take the port in the meantime, because
+   * other processes are unlikely to use the random address.
    */
   private String portal() throws IOException {
     byte[] address = {127, part(), part(), part()};

@@ -98,7 +98,7 @@ public final class BlockWriteLedger {
     }
   }
 
-  /** Returns the oldest sequence numbers that a read that starts now may return. */
+  /** Returns the lowest sequence numbers that are valid for a read starting now. */
   public Floor floor(int first, int count) {
     long[] numbers = new long[count * SECTORS];
     for (int i = 0; i < numbers.length; i++) {

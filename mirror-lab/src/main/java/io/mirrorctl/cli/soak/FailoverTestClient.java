@@ -10,16 +10,16 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. If a node fails the client's requests, the client
+ * A test client that moves from node to node. If the client's requests fail on one node, the client
  * switches to another node. Before switching, the client waits until the other nodes report that
- * the failed node's incarnation has left the cluster. Until that report, the failed node may still
- * execute the client's last requests.
+ * the failed node's incarnation has left the cluster. The wait is necessary because, until the
+ * incarnation has left, the failed node may still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * The time after connecting to a node at which the client starts checking whether the node has
+   * How long the client stays connected to a node before it starts checking whether the node has
    * left the cluster.
    */
   private static final long LONG_VISIT_MILLIS = 5_000;
@@ -61,7 +61,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
   public interface Visit extends AutoCloseable {
     /**
      * Runs the client's workload. Returns false if the node failed, and true if the work is
-     * complete. Closing the visit ends the work.
+     * complete. Closing this connection ends the work.
      */
     boolean work() throws IOException, InterruptedException;
 
@@ -81,7 +81,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
       throws IOException, InterruptedException;
 
   /**
-   * Verifies through a node all data that has been acknowledged so far.
+   * Uses the given node to verify all data that has been acknowledged so far.
    *
    * @throws IOException if the node fails
    */

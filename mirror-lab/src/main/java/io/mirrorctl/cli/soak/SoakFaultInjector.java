@@ -157,9 +157,9 @@ final class SoakFaultInjector {
   }
 
   /**
-   * Kills a disk server and restarts it after all nodes have stopped using the disk. The nodes may
-   * also lose ZooKeeper and stop the array in the meantime, in which case the array waits for all
-   * its disks.
+   * Kills a disk server and restarts it after all nodes have stopped using the disk. During the
+   * outage, the nodes may also lose their ZooKeeper connection and stop the array. A stopped array
+   * waits for all its disks.
    */
   private void fail(int node, int disk) throws IOException, InterruptedException {
     awaitRecovery();

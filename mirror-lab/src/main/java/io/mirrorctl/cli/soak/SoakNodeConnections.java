@@ -26,7 +26,7 @@ import java.util.concurrent.TimeoutException;
  * <p>Threading: queries may come from any thread.
  */
 public abstract class SoakNodeConnections implements AutoCloseable {
-  /** A timeout that is long enough that only a hang exceeds it, even on a busy machine. */
+  /** A generous timeout. Even on a busy machine, only a hung operation exceeds this timeout. */
   public static final Duration TIMEOUT = Duration.ofMinutes(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -35,7 +35,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   private final String array;
   private final Env env;
 
-  /** One incarnation of a node in the cluster. */
+  /** One incarnation of a node, which is one period of the node's membership in the cluster. */
   public record Incarnation(int node, long number) {}
 
   /** A condition to wait for. */
@@ -80,7 +80,10 @@ public abstract class SoakNodeConnections implements AutoCloseable {
     return "nbd+unix:///%s?socket=%s".formatted(array, nbd(node));
   }
 
-  /** Connects to the array through a node. Requests that the node does not serve fail. */
+  /**
+   * Connects to the array through a node. The connection does not retry, so a request fails if the
+   * node does not serve the request.
+   */
   public final NbdDevice open(int node) throws IOException {
     return NbdDevice.connect(
         NbdUri.parse(uri(node)),
@@ -122,7 +125,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns the incarnation that a node reports for itself, or an empty result if it is not in the
+   * Asks a node for its current incarnation. Returns an empty result if the node is not in the
    * cluster.
    */
   public final Optional<Incarnation> incarnation(int node) throws InterruptedException {
@@ -138,8 +141,9 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether another node reports that the given incarnation no longer accesses the array.
-   * An incarnation stops accessing the array when it leaves the cluster or abandons the array.
+   * Returns whether another node reports that the given incarnation of a node no longer accesses
+   * the array. A node stops accessing the array when the node leaves the cluster or abandons the
+   * array.
    */
   public final boolean isOut(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
@@ -167,8 +171,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether a node reports that the given number of nodes, including itself, share the
-   * array, and that no slot is waiting for a takeover.
+   * Returns whether a node reports that {@code count} nodes share the array and that no slot awaits
+   * a takeover. The count includes the reporting node.
    */
   public final boolean sharesWith(int node, int count) throws InterruptedException {
     try {
@@ -199,8 +203,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether a client can connect through a node. A node reports an array shortly before
-   * clients can connect to the array.
+   * Returns whether a client can connect through a node. A node's status lists an array shortly
+   * before the array accepts connections.
    */
   private boolean isServedBy(int node) {
     try (NbdDevice _ = open(node)) {
@@ -210,7 +214,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
     }
   }
 
-  /** Waits until nothing is left to copy, according to the given node. */
+  /** Waits until the given node reports that no data remains to be copied. */
   public final void awaitInSync(int node) throws IOException, InterruptedException {
     change(
         node,

@@ -8,8 +8,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A client that reads the blocks that other clients write, through one node after another, and
- * verifies all data.
+ * A soak test client that reads and verifies all data that the other clients write. The client
+ * connects to each node in turn.
  */
 public final class SoakVerifyingReader {
   private static final int READS_PER_VISIT = 200;

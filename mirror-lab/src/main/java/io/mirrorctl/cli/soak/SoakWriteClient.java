@@ -13,9 +13,9 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A client that writes its blocks from several threads over one connection, and records which
- * writes were acknowledged. The client sends plain writes, durable writes and flushes. After
- * disconnecting from a node, the client reads all its blocks through another node.
+ * A soak test client that writes its blocks from several threads over one connection. The client
+ * records which writes were acknowledged. The client sends plain writes, durable writes and
+ * flushes. After disconnecting from a node, the client reads all its blocks through another node.
  */
 public final class SoakWriteClient extends FailoverTestClient {
   private static final int THREADS = 4;
@@ -121,8 +121,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     }
 
     /**
-     * Stops writing, but keeps the connection open until the node has resumed or died. A node that
-     * resumes must not execute the requests that are still queued in its socket.
+     * Stops writing, but keeps the connection open until the node has resumed or died. If the node
+     * resumes, the node must not execute requests that are still queued in the socket.
      */
     @Override
     public void abandon() {

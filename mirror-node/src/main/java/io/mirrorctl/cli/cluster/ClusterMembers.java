@@ -28,7 +28,10 @@ public record ClusterMembers(
 
   public record ArraySlot(String array, int slot) {}
 
-  /** Converts the current type to the form that a command of the first release reads. */
+  /**
+   * Converts a value from the current type to this deprecated type, which commands from the first
+   * release can read.
+   */
   public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers now) {
     return JsonMapper.shared().convertValue(now, ClusterMembers.class);
   }

@@ -36,7 +36,10 @@ public record ArrayDetail(
 
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
 
-  /** Converts the current type to the form that a command of the first release reads. */
+  /**
+   * Converts a value from the current type to this deprecated type, which commands from the first
+   * release can read.
+   */
   public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail now) {
     return JsonMapper.shared().convertValue(now, ArrayDetail.class);
   }

@@ -15,7 +15,10 @@ public record NodeEvent(
     Optional<String> node,
     String message) {
 
-  /** Converts the current type to the form that a command of the first release reads. */
+  /**
+   * Converts a value from the current type to this deprecated type, which commands from the first
+   * release can read.
+   */
   public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent now) {
     return JsonMapper.shared().convertValue(now, NodeEvent.class);
   }

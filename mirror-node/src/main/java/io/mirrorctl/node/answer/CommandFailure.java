@@ -11,9 +11,9 @@ import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
 
 /**
- * The exit status and message with which an exception is reported to the user of a command. This is
- * the only class that converts exceptions to text and exit statuses, both for commands and for a
- * node's responses.
+ * The exit status and message that report an exception to the user of a command. This is the only
+ * class that converts exceptions to text and exit statuses, both for commands and for a node's
+ * responses.
  *
  * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
  */

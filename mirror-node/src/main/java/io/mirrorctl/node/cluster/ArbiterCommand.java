@@ -15,15 +15,16 @@ import java.util.concurrent.Executor;
 import java.util.function.IntFunction;
 
 /**
- * An arbiter that runs a shell command. {@code MIRRORCTL_BY} names this node. Exit status 0 means
- * that this node wins the arbitration, and any other outcome means that this node loses.
+ * An arbiter that runs a shell command. The environment variable {@code MIRRORCTL_BY} contains this
+ * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
+ * that this node loses.
  *
- * <p>{@code MIRRORCTL_QUESTION} is {@code stay} when nodes were lost. For that question, {@code
- * MIRRORCTL_DEAD} lists the nodes that died, {@code MIRRORCTL_ACCUSED} lists the nodes that others
- * cannot reach, and {@code MIRRORCTL_NODES} lists the remaining nodes. The names are separated by
- * spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that are asked about the same incident.
- * {@code MIRRORCTL_QUESTION} is {@code return} when this node has lost an arbitration and wants to
- * rejoin.
+ * <p>{@code MIRRORCTL_QUESTION} is {@code stay} when nodes were lost. For the question {@code
+ * stay}, {@code MIRRORCTL_DEAD} lists the nodes that died, {@code MIRRORCTL_ACCUSED} lists the
+ * nodes that others cannot reach, and {@code MIRRORCTL_NODES} lists the remaining nodes. The node
+ * names in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that
+ * are asked about the same incident. {@code MIRRORCTL_QUESTION} is {@code return} when this node
+ * has lost an arbitration and wants to rejoin.
  */
 final class ArbiterCommand implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());
@@ -84,8 +85,8 @@ final class ArbiterCommand implements Arbiter {
   }
 
   /**
-   * Returns the reason why a node that lost an arbitration may not rejoin yet, or empty if it may.
-   * This method blocks.
+   * Returns the reason why this node may not rejoin yet after losing an arbitration. Returns empty
+   * if the node may rejoin. This method blocks.
    */
   Optional<String> refusesReturn() {
     return question.run(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));

@@ -34,8 +34,8 @@ public final class ClusterAdminOperations {
   }
 
   /**
-   * Ejects a node, unless it has already died. In either case, the cluster no longer waits for the
-   * node to return.
+   * Ejects a node, unless it has already died. Whether the node was alive or dead, the cluster no
+   * longer waits for it to return.
    *
    * @param named the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write
@@ -82,7 +82,10 @@ public final class ClusterAdminOperations {
             .formatted(cluster, named));
   }
 
-  /** Forces a regroup of the cluster, and returns a description of the outcome. */
+  /**
+   * Forces the nodes to agree on the membership again (a regroup), and returns a description of the
+   * outcome.
+   */
   public String regroup() throws IOException {
     return done(Await.answer(membership.forceRegroup(REASON), "the regroup"));
   }
@@ -121,8 +124,8 @@ public final class ClusterAdminOperations {
   }
 
   /**
-   * Sets, for all nodes, whether a node's death is confirmed only after a fence command has
-   * succeeded. Returns a description of the outcome.
+   * Sets whether the cluster requires fencing. If fencing is required, no node declares another
+   * node dead until a fence command has succeeded. Returns a description of the outcome.
    */
   public String requireFencing(boolean required) throws IOException {
     ServiceResult result =
@@ -138,8 +141,8 @@ public final class ClusterAdminOperations {
   }
 
   /**
-   * Returns a report on whether a node's death is confirmed only after a fence command has
-   * succeeded.
+   * Returns a report on whether the cluster requires fencing. If fencing is required, a node is not
+   * declared dead until a fence command has succeeded.
    */
   public FencingReport fencing() throws IOException {
     return FencingReport.of(

@@ -65,8 +65,8 @@ public record ClusterConfig(
    * Returns the configuration of a node that coordinates through ZooKeeper, with the defaults of
    * {@code mirrorctl node}.
    *
-   * @param zookeeper the servers, as comma-separated {@code host:port} pairs; the last may be
-   *     followed by a path under which clusters are stored instead of {@code /mirrorctl}
+   * @param zookeeper the servers, as comma-separated {@code host:port} pairs. An optional path
+   *     after the last server replaces {@code /mirrorctl} as the location of the clusters
    */
   public static ClusterConfig of(String cluster, String node, String zookeeper) {
     return new ClusterConfig(
@@ -106,7 +106,7 @@ public record ClusterConfig(
   }
 
   /**
-   * Returns a copy with an arbiter, which all nodes must then have.
+   * Returns a copy with an arbiter command. If one node has an arbiter, all nodes must have one.
    *
    * @param command the command, which is run by {@code sh} as described in {@code mirrorctl help
    *     quorum}

@@ -23,8 +23,8 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * The steps by which a node joins its cluster. Each step can be cancelled while it waits for other
- * nodes.
+ * The steps by which a node joins its cluster. A step that is waiting for other nodes can be
+ * cancelled.
  */
 record ClusterJoiner(
     ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
@@ -42,7 +42,10 @@ record ClusterJoiner(
         _ -> {});
   }
 
-  /** Reads the names of all nodes while this node has no session. This method blocks. */
+  /**
+   * Reads the names of all nodes. This method is for use when this node has no ZooKeeper session,
+   * and it blocks.
+   */
   NodeNumberMap names() throws IOException {
     return query(NodeNameCache::read);
   }

@@ -32,8 +32,8 @@ public record ClusterMembers(
   /**
    * A node in the view.
    *
-   * @param slot the node's slot in the arrays that it shares with the queried node, if the slot is
-   *     the same in all those arrays
+   * @param slot the node's bitmap slot, if the node has the same slot in all arrays that it shares
+   *     with the queried node
    * @param slots the node's slot in each shared array
    * @param state joining, up, stopping, left or halted
    * @param waiting what must happen before the node leaves the view, with advice for the operator

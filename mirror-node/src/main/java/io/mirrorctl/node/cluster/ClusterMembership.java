@@ -30,9 +30,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's membership in a cluster. An incarnation ends when the node loses its session or is
- * ejected. The node then tries to rejoin as a new incarnation, until it succeeds or this object is
- * closed.
+ * This node's membership in a cluster. Each period of membership is an incarnation, which ends when
+ * the node loses its session or is ejected. When an incarnation ends, the node keeps trying to
+ * rejoin as a new incarnation, until it succeeds or this object is closed.
  *
  * <p>Threading: thread-safe; methods that declare exceptions block.
  */
@@ -49,8 +49,8 @@ public final class ClusterMembership implements Closeable {
    */
   public interface Tenant {
     /**
-     * Called when the incarnation has ended. Must return only after all work that the component
-     * started has ended.
+     * Called when the node's incarnation has ended. This method must not return until all of the
+     * component's work has stopped.
      */
     void halted(String reason);
 
@@ -122,7 +122,7 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** Creates the state that outlives the incarnations of a node in this process. */
+  /** Creates the state that all successive incarnations of a node share within this process. */
   public static ClusterNode.Self newSelf(ClusterConfig config) {
     return new ClusterNode.Self(
         config.cluster(),
@@ -188,8 +188,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns why the first incarnation has ended, if the node's session expired or the other nodes
-   * continued without this node. Must be called before {@link #startAutoRejoin}.
+   * Returns the reason why this node was expelled from the cluster during its first incarnation, if
+   * it was. A node is expelled when its session expires or the other nodes continue without it.
+   * Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
     return state instanceof MembershipState.In(var _, MembershipEventForwarder life)
@@ -199,8 +200,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Waits, after the first incarnation has ended, until none of its disk requests can take effect
-   * any more.
+   * Waits until no disk request of the node's first incarnation can take effect any more. Call this
+   * method when that incarnation has ended.
    *
    * @throws IOException if disks have not responded after several seconds
    */
@@ -244,7 +245,10 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** Reports the late writes of a halted incarnation and closes it. */
+  /**
+   * Reports the late writes of a halted incarnation, and then closes the incarnation. A late write
+   * is a write that completed after the lease had expired.
+   */
   private void close(ClusterNode halted) {
     halted.lateWrites().forEach(write -> publish(ClusterEvent.lateWrite(config.node(), write)));
     halted.close();
@@ -303,7 +307,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns, by {@code host:port}, whether each ZooKeeper server is serving. This method blocks.
+   * Returns a map from each ZooKeeper server's {@code host:port} to whether that server is serving
+   * clients. This method blocks.
    */
   public Map<String, Boolean> probeZooKeeper() throws IOException {
     return EnsembleProbe.serving(servers);
@@ -380,8 +385,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the former members that are not in the cluster now. The list is empty while this node
-   * is out of the cluster.
+   * Returns the former members that are not in the cluster now. The list is empty if this node
+   * itself is out of the cluster.
    *
    * @throws IOException if ZooKeeper does not respond within several seconds
    */

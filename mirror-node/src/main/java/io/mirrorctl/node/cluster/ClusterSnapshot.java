@@ -31,8 +31,8 @@ public record ClusterSnapshot(
     List<Peer> peers,
     Optional<View> view) {
   /**
-   * The time within which disk servers fence a dead node automatically in a cluster that has no
-   * fence command.
+   * The time that disk servers need, at most, to fence a dead node automatically. The value applies
+   * to clusters without a fence command.
    */
   private static final long DISK_FENCING_MILLIS = 30_000;
 
@@ -73,8 +73,8 @@ public record ClusterSnapshot(
   /**
    * The status of another node in the view.
    *
-   * @param silentMillis the time since the node's last lease renewal was seen, or could have been
-   *     missed
+   * @param silentMillis the time since the node may last have renewed its lease, whether the
+   *     renewal was seen or could have been missed
    * @param isSilent whether the node has been silent for longer than expected
    * @param waiting what must happen before the node leaves the view
    * @param needsFencing whether the takeover is blocked until the node has been fenced

@@ -22,10 +22,10 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder of when each node departed and whether the node died. Operators need this information.
- * The record also prevents a node's number from being reassigned while the node may just be
- * restarting. The methods block. A failure to record a departure is harmless: the number is
- * reassigned sooner, and the node is not reported as missing.
+ * A recorder of node departures. It stores when each node departed and whether the node died.
+ * Operators need the departure times and causes. The record also keeps the number of a possibly
+ * restarting node from being reassigned. The methods block. A failure to record a departure is
+ * harmless: the node's number is reassigned sooner, and the node is not reported as missing.
  *
  * @param own the number of this node
  */
@@ -35,8 +35,8 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   private static final String WHAT = "the last-seen times of the nodes";
 
   /**
-   * Records the death of another node. Only one of the surviving nodes writes the record, and nodes
-   * of earlier releases never write it.
+   * Records the death of another node. Only one of the surviving nodes writes the record. Nodes
+   * that run earlier releases never write the record.
    */
   void died(Incarnation dead) {
     int number = dead.node();
@@ -57,7 +57,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /**
-   * Records that an operator has ejected a node. The node is then not expected to return, even if
+   * Records that an operator has ejected a node. An ejected node is not expected to return, even if
    * its death is recorded after this call.
    */
   void ejected(Incarnation victim) {

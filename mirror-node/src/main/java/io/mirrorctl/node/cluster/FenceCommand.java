@@ -15,9 +15,9 @@ import java.util.function.IntFunction;
 /**
  * A fence agent that runs a shell command. The environment identifies the victim in {@code
  * MIRRORCTL_NODE} (its name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION}.
- * {@code MIRRORCTL_BY} names the node that runs the command. The two names are equal when a node
- * fences its own earlier incarnation. The command must exit with status 0 if the victim can no
- * longer write, and with another status if the victim might still write.
+ * {@code MIRRORCTL_BY} names the node that runs the command. {@code MIRRORCTL_NODE} equals {@code
+ * MIRRORCTL_BY} when a node fences its own earlier incarnation. The command must exit with status 0
+ * if the victim can no longer write, and with another status if the victim might still write.
  */
 final class FenceCommand implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(FenceCommand.class.getName());

@@ -8,13 +8,13 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * A report of whether takeovers in the cluster wait for a fence command on all nodes. The component
- * names are the JSON keys.
+ * A report on whether all nodes wait for a fence command before they take over from a dead node.
+ * The component names are the JSON keys.
  *
  * @param nodes the nodes that are up and have a fence command
- * @param unknown the nodes that are up and do not report whether they have a fence command, such as
- *     nodes of the first release. Such a node waits for fencing only if it has a fence command of
- *     its own
+ * @param unknown the nodes that are up but do not report whether they have a fence command, such as
+ *     nodes of the first release. A node that does not report its fence command waits for fencing
+ *     only if it has a fence command of its own
  */
 public record FencingReport(boolean required, List<String> nodes, List<String> unknown) {
   public FencingReport {

@@ -9,16 +9,17 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that terminates a leaving node if the departure takes too long. The other nodes then
- * treat the node as dead, wait for its lease to expire, and take over its unfinished work.
+ * A watchdog that terminates a node if the node takes too long to leave the cluster. The other
+ * nodes treat a terminated node as dead, wait for its lease to expire, and take over its unfinished
+ * work.
  */
 final class LeaveWatchdog implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(LeaveWatchdog.class.getName());
 
-  /** The timeout while ZooKeeper responds. */
+  /** The time that a node may take to leave if ZooKeeper is responding. */
   private static final Duration TIMEOUT = Duration.ofSeconds(60);
 
-  /** The timeout while ZooKeeper does not respond. */
+  /** The time that a node may take to leave if ZooKeeper is not responding. */
   private static final Duration UNREACHABLE_TIMEOUT = Duration.ofSeconds(10);
 
   private final ClusterNode node;

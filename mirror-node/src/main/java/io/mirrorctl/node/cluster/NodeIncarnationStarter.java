@@ -33,8 +33,8 @@ final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
 
   /**
-   * The delays between attempts to rejoin. The longest delay is well within the grace period after
-   * which the other nodes fence this node.
+   * The delays between attempts to rejoin. Even the longest delay is much shorter than the grace
+   * period that the other nodes allow before they fence this node.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
@@ -197,8 +197,9 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Leaves the cluster cleanly. If this node were declared dead instead, the other nodes would
-   * fence it by name, and its number may now belong to a different node's name.
+   * Leaves the cluster cleanly, so that this node is not declared dead. The other nodes fence a
+   * dead node by the name that belongs to its number. This node's number may have been reassigned,
+   * so the fence could hit a different node.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = LeaveWatchdog.start(node, config.node(), env)) {

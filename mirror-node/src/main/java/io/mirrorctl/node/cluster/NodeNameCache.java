@@ -21,8 +21,8 @@ final class NodeNameCache {
   private volatile NodeNumberMap known = NodeNumberMap.NONE;
 
   /**
-   * Sets the store from which names are read. The store is empty while the node is out of the
-   * cluster.
+   * Sets the store from which names are read. The caller passes an empty value when the node is out
+   * of the cluster.
    */
   void use(Optional<Store> now) {
     store = now;
@@ -61,8 +61,8 @@ final class NodeNameCache {
   }
 
   /**
-   * Reads the current name of a node in the cluster's view, so that an action addressed by name
-   * cannot hit another node. This method blocks.
+   * Reads the current name of a node in the cluster's view. A fresh name ensures that an action on
+   * the named node cannot hit a different node. This method blocks.
    *
    * @throws IOException if the name cannot be read
    */

@@ -9,11 +9,11 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The mapping between node names, which operators use, and node numbers, which the stored records
- * use. The mapping is kept in a single entry, so that two nodes cannot get the same number and one
- * name cannot get two numbers; see docs/reference/formats.md. A number stays with its name until
- * all numbers are assigned. After that, {@link NodeNumberReusePolicy} decides which numbers may be
- * reassigned.
+ * The mapping between node names and node numbers. Operators use the names, and the stored records
+ * use the numbers. The mapping is kept in a single entry, so that two nodes cannot get the same
+ * number and one name cannot get two numbers; see docs/reference/formats.md. A name keeps its
+ * number as long as unassigned numbers remain. Once all numbers are assigned, {@link
+ * NodeNumberReusePolicy} decides which numbers may be reassigned.
  *
  * @param names the names by number
  */

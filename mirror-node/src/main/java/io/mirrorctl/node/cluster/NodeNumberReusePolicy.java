@@ -69,7 +69,10 @@ record NodeNumberReusePolicy(
     return away < RESTART.toMillis() ? Optional.of(Obstacle.RESTARTS) : Optional.empty();
   }
 
-  /** Returns the eligible number whose node has been offline longest. */
+  /**
+   * Returns the best node number to reassign. Among the eligible numbers, this is the number of the
+   * node that has been offline longest.
+   */
   Optional<Integer> longestOffline() {
     return known.names().keySet().stream()
         .filter(this::isVacant)

@@ -6,18 +6,19 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * The state of an array as shown by {@code detail}. The component names are the JSON keys.
+ * The state of an array as shown by {@code detail}. The names of the record components are the JSON
+ * keys.
  *
  * @param name the name under which this node knows the array
  * @param setName the name in the superblocks
  * @param state clean, active, degraded, resyncing, recovering or failed
- * @param logicalBlockBytes the logical block size recorded in the superblocks. If they record none,
- *     the value is 0 and is omitted from the JSON for compatibility with older readers
+ * @param logicalBlockBytes the logical block size recorded in the superblocks, or 0 if the
+ *     superblocks record no size. The JSON omits a value of 0 for compatibility with older readers
  * @param slots the bitmap slots that are in use
- * @param notices noteworthy findings from assembly, and anything that the node's configuration
- *     lacks to assemble the array in the same way again
- * @param checksums the state of the checksums. If the array has none, the value is empty and is
- *     omitted from the JSON for compatibility with older readers
+ * @param notices noteworthy findings from assembly. The list also names any settings that the
+ *     node's configuration needs in order to repeat this assembly
+ * @param checksums the state of the checksums; empty if the array has no checksums. The JSON omits
+ *     an empty value for compatibility with older readers
  */
 public record ArrayDetail(
     String name,
@@ -78,9 +79,10 @@ public record ArrayDetail(
    *
    * @param coveredBytes the number of bytes that have checksums; the remaining checksums are
    *     computed in the background
-   * @param verifyReads all, cached, or none on a shared array
-   * @param unresolvedBlocks the number of times since assembly that this node found a 4096-byte
-   *     block that did not match its checksum on any disk
+   * @param verifyReads which reads are verified: {@code all}, {@code cached} or, on a shared array,
+   *     {@code none}
+   * @param unresolvedBlocks how many times since assembly this node has found a 4096-byte block
+   *     with no copy that matches the checksum
    */
   public record ChecksumState(long coveredBytes, String verifyReads, long unresolvedBlocks) {}
 
@@ -96,9 +98,9 @@ public record ArrayDetail(
    * @param badBytes the number of bytes in the member's bad-block log; I/O to those bytes uses the
    *     other members
    * @param cause the reason why the member is faulty
-   * @param wrongBlocks the number of 4096-byte blocks that failed their checksum on this disk but
-   *     passed on another disk, as counted by this node since assembly. A value of 0 is omitted
-   *     from the JSON for compatibility with older readers
+   * @param wrongBlocks the number of 4096-byte blocks that failed checksum verification on this
+   *     disk but passed on another disk. This node counts the blocks from the time of assembly. The
+   *     JSON omits a value of 0 for compatibility with older readers
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)
   public record Member(

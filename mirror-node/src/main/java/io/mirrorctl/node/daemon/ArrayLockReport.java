@@ -24,20 +24,20 @@ import java.util.function.IntFunction;
 public record ArrayLockReport(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * One node's lock or request on a resource. Durations are computed from the owner's clock and the
-   * queried node's clock, so their accuracy depends on how well those clocks agree. Durations are
-   * never negative.
+   * A lock that one node holds or has requested on a resource. Each duration compares the lock
+   * owner's clock with the queried node's clock, so clock skew makes the durations less accurate.
+   * Durations are never negative.
    *
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
-   * @param state granted, converting (holds one mode while waiting for another) or waiting
+   * @param state granted, converting (the owner holds one mode and waits for another) or waiting
    * @param place the position in the queue, starting at 1
-   * @param valueValid whether the resource's value block is valid; false after the death of a node
-   *     that could write the block
+   * @param valueValid whether the resource's lock value block is valid. The block becomes invalid
+   *     when a node with write access to the block dies
    * @param waitMillis the time since the request was queued
-   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect
-   *     or was queued; the owner may have held the lock for longer
-   * @param behind the nodes that hold the resource or are ahead in the queue, and therefore block
-   *     this request
+   * @param heldAtLeastMillis a lower bound on how long the owner has held the lock. The time counts
+   *     from when the owner's last request took effect or was queued
+   * @param behind the nodes that block this request, because they hold the resource or are ahead in
+   *     the queue
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(

@@ -30,13 +30,13 @@ public record ArraySummary(
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> namesake) {
   /**
-   * The states in which this node's clients cannot use an array. {@code waiting} is not listed,
-   * because such an array has no members.
+   * The states in which this node's clients cannot use an array. The set omits the state {@code
+   * waiting}, because an array in that state has no members.
    */
   private static final ImmutableSet<String> OUT_OF_USE =
       ImmutableSet.of("failed", "halted", "path-lost");
 
-  /** Returns the summary of a configured array about which the node knows only the name. */
+  /** Returns the summary of a configured array when the node knows only the array's name. */
   public static ArraySummary waiting(String name) {
     return new ArraySummary(
         name,
@@ -74,8 +74,8 @@ public record ArraySummary(
   }
 
   /**
-   * Returns a copy that describes the array while it is unavailable, in the state halted or
-   * path-lost.
+   * Returns a copy of this summary for an array that is unavailable. The copy has the given state,
+   * which is {@code halted} or {@code path-lost}.
    */
   public ArraySummary unavailable(String now) {
     return new ArraySummary(

@@ -6,16 +6,17 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * A waiting operation and the reason for the wait. The component names are its JSON keys.
+ * A waiting operation and the reason for the wait. The names of the record components are the JSON
+ * keys.
  *
  * @param array the affected array; empty if the wait concerns the node
  * @param who the waiting operation, such as "the oldest of 3 client requests"
- * @param what what the operation is waiting for
+ * @param what the resource or event that the operation is waiting for
  * @param by the party that holds the awaited resource or must perform the awaited action
  * @param millis the duration of the wait; empty if unknown
  * @param atLeast whether the duration is only a lower bound
- * @param advice what the operator can do about it
- * @param because the waits that in turn block the awaited event
+ * @param advice what the operator can do about the wait
+ * @param because the other waiting operations that cause this wait
  */
 @JsonInclude(JsonInclude.Include.ALWAYS)
 public record BlockedOperation(
@@ -72,8 +73,8 @@ public record BlockedOperation(
   }
 
   /**
-   * Returns whether this wait, or a wait that blocks it, has lasted at least the given time or for
-   * an unknown time.
+   * Returns whether this operation, or any operation that blocks it, has waited for at least the
+   * given time. A wait of unknown duration counts as long enough.
    */
   public boolean hasLasted(long shortest) {
     return millis.isEmpty()

@@ -6,19 +6,23 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A report of the damaged, differing and uncertain sectors that are recorded on an array's members.
+ * A report of the problem sectors that are recorded on an array's members. Each listed sector is
+ * damaged, differs between the members, or has uncertain contents.
  *
- * @param wrongBlocks the number of corrupt 4096-byte blocks that each current member has ever
- *     returned, by path
- * @param checkPositionBytes the offset at which an interrupted check continues, or 0
- * @param savedCopies the directory in which this node has saved discarded copies, if it has any
+ * @param wrongBlocks for each current member's path, the total number of corrupt 4096-byte blocks
+ *     that the member has returned
+ * @param checkPositionBytes the offset at which an interrupted check resumes, or 0
+ * @param savedCopies the directory in which this node has saved discarded copies, if the node has
+ *     saved any
  */
 public record DamageReport(
     List<Entry> entries,
     Map<String, Long> wrongBlocks,
     long checkPositionBytes,
     Optional<String> savedCopies) {
-  /** The empty report, which is used for a node whose release does not record damage. */
+  /**
+   * The empty report. This report is used when a node runs a release that does not record damage.
+   */
   public static final DamageReport EMPTY =
       new DamageReport(List.of(), Map.of(), 0, Optional.empty());
 

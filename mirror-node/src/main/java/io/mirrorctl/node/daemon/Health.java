@@ -5,15 +5,16 @@ import java.util.Comparator;
 import java.util.List;
 
 /**
- * The problems of a node and of the other nodes of its cluster.
+ * The problems of a node and of the other nodes in the same cluster.
  *
  * @param node the node that was queried
  * @param problems the current problems, the most severe first
- * @param stale a sentence for each reason why the list may be outdated or incomplete
+ * @param stale the reasons why the list of problems may be outdated or incomplete, one sentence per
+ *     reason
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record Health(String node, List<Problem> problems, List<String> stale) {
-  /** Sorts the problems by severity, and otherwise keeps their order. */
+  /** Sorts the problems by severity. Problems of equal severity keep their order. */
   public Health {
     problems =
         problems.stream().sorted(Comparator.comparing(Problem::severity).reversed()).toList();

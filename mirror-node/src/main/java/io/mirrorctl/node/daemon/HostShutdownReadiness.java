@@ -6,8 +6,9 @@ import java.util.Optional;
 /**
  * A report of whether a node's host can be stopped now.
  *
- * @param reasons the reasons why the host must keep running; empty if it can be stopped
- * @param notes the consequences of stopping the host that waiting would not avoid
+ * @param reasons the reasons why the host must keep running; empty if the host can be stopped
+ * @param notes the side effects of stopping the host. The operator cannot avoid these side effects
+ *     by waiting
  */
 public record HostShutdownReadiness(List<Reason> reasons, List<String> notes) {
   /**

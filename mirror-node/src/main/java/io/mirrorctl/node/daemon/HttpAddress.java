@@ -14,8 +14,8 @@ public record HttpAddress(String host, int port) {
   private static final String LOOPBACK = "127.0.0.1";
 
   /**
-   * Parses {@code host:port}, {@code [ipv6]:port}, {@code :port} or {@code port}. The last two
-   * forms are reachable only from this host.
+   * Parses {@code host:port}, {@code [ipv6]:port}, {@code :port} or {@code port}. An address
+   * without a host part is reachable only from the local host.
    *
    * @throws IllegalArgumentException if the text is invalid; the message describes the problem
    */

@@ -8,8 +8,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The nodes and disk servers that a node knows. Commands use the topology so that the user does not
- * have to type addresses.
+ * The addresses of the nodes and disk servers that are known to a node. Commands look up these
+ * addresses so that the user does not have to type them.
  *
  * @param cluster the name of the node's cluster
  * @param peers the NBD URLs of the other nodes

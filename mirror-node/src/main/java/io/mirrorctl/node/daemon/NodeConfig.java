@@ -60,7 +60,10 @@ public record NodeConfig(
     allowed = List.copyOf(allowed);
   }
 
-  /** Creates a configuration in which returning disks are re-added automatically. */
+  /**
+   * Creates a configuration in which the node automatically re-adds a disk that returns after a
+   * transient failure.
+   */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -216,7 +219,10 @@ public record NodeConfig(
     return changed(draft -> draft.settings = told);
   }
 
-  /** Returns a copy with the automatic re-add of returning disks turned on or off. */
+  /**
+   * Returns a copy that enables or disables automatic re-add. With automatic re-add, the node
+   * re-adds a disk that returns after a transient failure.
+   */
   public NodeConfig withAutoReAdd(boolean enabled) {
     return changed(draft -> draft.autoReAdd = enabled);
   }
@@ -241,7 +247,10 @@ public record NodeConfig(
         draft.autoReAdd);
   }
 
-  /** The settings that a copy can change, initialized with the values of this configuration. */
+  /**
+   * A mutable set of settings from which a modified copy of this configuration is built. Each
+   * setting starts with the value from this configuration.
+   */
   private final class Draft {
     Optional<Path> socket = socket();
     List<Endpoint> nbd = nbd();

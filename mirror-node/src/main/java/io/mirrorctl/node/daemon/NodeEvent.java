@@ -68,8 +68,8 @@ public record NodeEvent(
   }
 
   /**
-   * Returns the severity of the event, which does not depend on the release of the node that
-   * reported it.
+   * Returns the severity of the event. The severity is the same whichever software release the
+   * reporting node runs.
    */
   public Severity severity() {
     boolean planned =
@@ -81,7 +81,7 @@ public record NodeEvent(
         : EventKind.named(event).map(EventKind::severity).orElse(Severity.INFO);
   }
 
-  /** Returns the event that reports how many events a listener has missed. */
+  /** Returns an event that reports the number of events that a listener has missed. */
   public static NodeEvent lost(Instant time, long count) {
     return new NodeEvent(
         time.toString(),

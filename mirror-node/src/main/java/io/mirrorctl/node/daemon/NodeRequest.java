@@ -99,7 +99,7 @@ public sealed interface NodeRequest<A> {
   record Scan() implements NodeRequest<DiskScanResult> {}
 
   /**
-   * Records a running array so that it starts automatically. A shared array then starts on all
+   * Records a running array so that it starts automatically. A recorded shared array starts on all
    * nodes.
    */
   @JsonTypeName("remember")
@@ -223,7 +223,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Changes the number of members or the size.
+   * Changes the number of members or the size of the array.
    *
    * @param sizeBytes the new size, or {@link #LARGEST} for the largest size that the members allow
    * @param assumeClean whether the added space is assumed to be identical on all members
@@ -338,7 +338,10 @@ public sealed interface NodeRequest<A> {
       return new Scrub(array, true, from, false);
     }
 
-    /** Returns a copy that sets whether a check rewrites data that checksums prove incorrect. */
+    /**
+     * Returns a copy with the given setting for automatic repair. If the setting is on, a check
+     * rewrites data that the checksums show to be incorrect.
+     */
     public Scrub withMend(boolean value) {
       return new Scrub(array, repair, from, value);
     }
@@ -485,8 +488,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Reports the operations that are waiting and what they wait for, either for one array or for all
-   * arrays and the node.
+   * Reports the waiting operations and what each one waits for. The report covers either one array,
+   * or the node and all its arrays.
    */
   @JsonTypeName("why")
   record Why(Optional<String> array) implements Query<List<BlockedOperation>> {
@@ -512,7 +515,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("regroup")
   record Regroup() implements NodeRequest<Outcome> {}
 
-  /** Sets, for all nodes, whether the takeover of a dead node waits for a fence command. */
+  /**
+   * Sets whether the cluster waits for a fence command before it takes over from a dead node. The
+   * setting applies to all nodes.
+   */
   @JsonTypeName("require-fencing")
   record RequireFencing(boolean required) implements NodeRequest<Outcome> {}
 
@@ -540,8 +546,8 @@ public sealed interface NodeRequest<A> {
   /**
    * Stops the clustered arrays and leaves the cluster.
    *
-   * @param shutdown whether the host is about to shut down, in which case the other nodes list this
-   *     node until its process exits; nodes of earlier releases reject this key
+   * @param shutdown whether the host is about to shut down. If true, the other nodes keep listing
+   *     this node until its process exits. Nodes of earlier releases reject this key
    */
   @JsonTypeName("leave")
   record Leave(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean shutdown)
@@ -598,7 +604,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("problems")
   record Problems() implements Query<Health> {}
 
-  /** Returns, by array, a notice for each member that would not survive a restart. */
+  /**
+   * Returns a notice for each member disk that would not survive a restart. The notices are grouped
+   * by array.
+   */
   @JsonTypeName("risks")
   record Risks() implements Query<Map<String, List<String>>> {}
 
@@ -621,7 +630,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("failback")
   record Failback() implements NodeRequest<Outcome> {}
 
-  /** Sets the preferred master, by name or number, of an array that is served as a LUN. */
+  /**
+   * Sets the preferred master node for an array that is served as a LUN. The node is identified by
+   * its name or number.
+   */
   @JsonTypeName("prefer")
   record Prefer(String array, String node) implements NodeRequest<Outcome> {
     public Prefer {

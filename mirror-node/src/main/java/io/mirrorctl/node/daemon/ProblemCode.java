@@ -265,12 +265,12 @@ public enum ProblemCode {
     return toString().equals(problem.code());
   }
 
-  /** Returns the highest severity that such a problem can have. */
+  /** Returns the highest severity that a problem with this code can have. */
   public Severity severity() {
     return severity;
   }
 
-  /** Returns which nodes observe such a problem. */
+  /** Returns which nodes observe a problem with this code. */
   public Scope scope() {
     return scope;
   }

@@ -5,7 +5,7 @@ import java.util.Optional;
 
 /**
  * The progress of a resync, rebuild or check. If another {@linkplain #node node} does the work,
- * only that node knows the progress, and the percentage and byte counts are 0 here.
+ * only that node knows the progress, so this record's percentage and byte counts are 0.
  *
  * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
  *     #description}, which names the node.
@@ -30,9 +30,9 @@ public record SyncState(
   }
 
   /**
-   * Returns the action, followed by the name of the node that performs it if that is another node,
-   * as in "recovery by n1". The control socket carries this combined form, because earlier releases
-   * reject additional keys.
+   * Returns a description of the action. If another node performs the action, the description
+   * includes that node's name, as in "recovery by n1". The control socket carries the action and
+   * the node in one string, because earlier releases reject additional keys.
    */
   @JsonProperty("action")
   public String description() {

@@ -11,13 +11,13 @@ import java.util.UUID;
  *
  * @param name the name of the array on this node
  * @param disks the names of its members; empty if {@code uuid} is set
- * @param uuid the UUID of the array, whose members are searched for among the configured disks
+ * @param uuid the UUID of the array; the node searches the configured disks for the array's members
  * @param run whether to start the array even if members are missing; a starting node waits for the
  *     missing members first
  * @param readOnly whether to write nothing at all to the array's disks
  * @param coherent whether to serialize the requests of different nodes
- * @param requiresAllDisks whether the array must never start automatically while members are
- *     missing, even if the cluster proves that the available disks are current
+ * @param requiresAllDisks whether an automatic start requires all members, even if the cluster can
+ *     confirm that the available disks are current
  */
 public record WantedArray(
     String name,

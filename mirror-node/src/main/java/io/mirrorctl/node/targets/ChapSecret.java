@@ -35,8 +35,8 @@ final class ChapSecret {
   private ChapSecret() {}
 
   /**
-   * Returns the credentials with which an initiator and its target authenticate each other, or an
-   * empty result if the initiator's name is sufficient.
+   * Returns the CHAP credentials for an initiator and its target. Returns empty if the initiator
+   * needs only its name to log in.
    *
    * @throws IOException if a secret is unavailable, or its file is accessible to users other than
    *     the owner

@@ -22,8 +22,8 @@ import java.util.UUID;
 
 /**
  * The store for a cluster's targets. The targets are kept in records that all nodes share; see
- * docs/reference/formats.md. Any node may read the records. A target is changed only by its single
- * head, or by a head that holds the {@link TargetChangeLock}.
+ * docs/reference/formats.md. Any node may read the records. A head may change a target only if it
+ * is the target's only head or holds the {@link TargetChangeLock}.
  */
 public final class ClusterTargetStore implements TargetStore {
   private static final String HEAD = "head";
@@ -353,8 +353,9 @@ public final class ClusterTargetStore implements TargetStore {
     }
 
     /**
-     * Reads the record's version if it is unknown, and then marks the version as unknown until a
-     * change has succeeded.
+     * Prepares for a change to the record. This method reads the record's version if the cached
+     * version is not known to be current. The cached version then counts as stale until a change
+     * has succeeded.
      */
     private void prepareChange() throws IOException {
       if (!known) {

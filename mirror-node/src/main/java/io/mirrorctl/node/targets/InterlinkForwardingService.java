@@ -26,8 +26,9 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The interlink of a head, over which the master of a LUN executes the commands that arrive at the
- * other head. An instance serves one incarnation of the node.
+ * A head's end of the interlink, which is the connection between two heads. Over the interlink, the
+ * master of a LUN receives and executes the commands that arrive at the other head. An instance
+ * serves one incarnation of the node.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -57,7 +58,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   private final Env env;
   private volatile @Nullable InterlinkConnectionManager link;
 
-  /** The status while the interlink cannot be started. */
+  /** The status to report if the interlink could not be started. */
   private volatile Optional<InterlinkStatus> failed = Optional.empty();
 
   private long tried;

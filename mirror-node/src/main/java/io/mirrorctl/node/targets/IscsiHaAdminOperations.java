@@ -183,7 +183,10 @@ public final class IscsiHaAdminOperations {
                     .formatted(named)));
   }
 
-  /** Makes the LUNs that prefer the given head prefer their current master instead. */
+  /**
+   * Removes the given head as the preferred master of all LUNs. Each affected LUN prefers its
+   * current master instead.
+   */
   void clearPreference(IscsiHeadRegistration gone) throws CommandException {
     Map<String, String> reasons =
         forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));

@@ -43,7 +43,8 @@ final class IscsiHeadPortGroups implements PortGroups {
    * @param own the tag of this head's group
    * @param heads supplies the current heads, and returns the same object as long as nothing has
    *     changed
-   * @param link the path over which another head executes commands, if the mode needs it
+   * @param link the connection for forwarding commands to another head, if the multipath mode needs
+   *     one
    */
   IscsiHeadPortGroups(
       UUID array,
@@ -100,10 +101,10 @@ final class IscsiHeadPortGroups implements PortGroups {
   }
 
   /**
-   * Returns whether a head that is not the master can serve the LUN as the target's mode requires.
+   * Returns whether a non-master head can serve the LUN in the way that the target's mode requires.
    *
-   * @param linked whether the interlink is up; a head that is not an end of the interlink cannot
-   *     know its state, and assumes that it is up
+   * @param linked whether the interlink is up. If this head is not connected to the interlink, it
+   *     cannot know the link's state and assumes that the link is up
    */
   private boolean serves(
       IscsiHeadsSnapshot.Head head,

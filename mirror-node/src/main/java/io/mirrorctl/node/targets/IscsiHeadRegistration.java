@@ -19,10 +19,10 @@ import tools.jackson.databind.json.JsonMapper;
  *
  * @param group the tag of the node's portal group, which is the node's number
  * @param node the node's name
- * @param incarnation the incarnation to which the other components apply
+ * @param incarnation the node incarnation that this entry describes
  * @param portals the addresses at which initiators reach the node, as discovery reports them
  * @param interlink the address at which the other head connects to the node, if it has an interlink
- * @param arrays the UUIDs of the LUNs whose arrays the node has in use
+ * @param arrays the UUIDs of the LUNs whose arrays the node is using
  * @param sessions the initiator sessions at the node, by target
  */
 record IscsiHeadRegistration(
@@ -51,8 +51,8 @@ record IscsiHeadRegistration(
   }
 
   /**
-   * Returns the portals that have an explicit host address, and that other heads can therefore
-   * advertise.
+   * Returns the portals that have an explicit host address. Other heads can advertise only these
+   * portals.
    */
   List<String> addresses() {
     return portals.stream().filter(portal -> !portal.startsWith(":")).toList();

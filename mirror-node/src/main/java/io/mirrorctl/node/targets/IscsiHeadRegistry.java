@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * One head's view of all heads, and the entry that it has published about itself.
+ * One head's view of all heads, together with the entry that this head has published about itself.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may publish.
  */
@@ -35,8 +35,8 @@ final class IscsiHeadRegistry {
   }
 
   /**
-   * Returns a snapshot of the heads that also reflects the nodes that have died since the last
-   * refresh.
+   * Returns an up-to-date snapshot of the heads. The snapshot takes into account nodes that have
+   * died since the last refresh.
    */
   IscsiHeadsSnapshot living() {
     return heads.without(store::isGone);

@@ -13,7 +13,7 @@ import java.util.function.LongPredicate;
 import java.util.stream.Stream;
 
 /**
- * A snapshot of the nodes that serve a cluster's targets jointly, as one of them sees them.
+ * One node's snapshot of all the nodes that jointly serve a cluster's targets.
  *
  * @param all the heads by portal group tag, including those that are offline
  */
@@ -27,7 +27,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
    */
   record Head(IscsiHeadRegistration entry, boolean isUp) {
 
-    /** Returns whether the head has the array of a LUN in use. */
+    /** Returns whether the head is using the given LUN's array. */
     boolean has(UUID array) {
       return isUp && entry.arrays().contains(array.toString());
     }
@@ -53,9 +53,9 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the names of the serving heads that listen only on the wildcard address, and that the
-   * other heads therefore cannot advertise to hosts. The list is empty if fewer than two heads are
-   * serving.
+   * Returns the names of the serving heads that listen only on the wildcard address. The other
+   * heads cannot advertise a wildcard address to hosts. The list is empty if fewer than two heads
+   * are serving.
    */
   List<String> withoutAddress() {
     return serving().count() < 2
@@ -128,12 +128,12 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
     return next.equals(all) ? this : new IscsiHeadsSnapshot(next);
   }
 
-  /** Returns whether any head has the array of a LUN in use. */
+  /** Returns whether any head is using the given LUN's array. */
   boolean haveAny(UUID array) {
     return all.values().stream().anyMatch(head -> head.has(array));
   }
 
-  /** Returns whether all heads that are up have the array of a LUN in use. */
+  /** Returns whether every running head is using the given LUN's array. */
   boolean haveAll(UUID array) {
     return all.values().stream().allMatch(head -> !head.isUp() || head.has(array));
   }
@@ -148,8 +148,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the recorded master of a LUN, provided that the same incarnation of that head is still
-   * up and has the array in use.
+   * Returns the head that is recorded as a LUN's master. Returns empty unless the recorded
+   * incarnation of that head is still up and is using the array.
    */
   Optional<Head> master(LunMasterAssignment roles, UUID array) {
     return roles
@@ -158,7 +158,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
             eligible(master.group(), array).filter(head -> head.asMaster().equals(master)));
   }
 
-  /** Returns whether the entry of a LUN's master is not yet known on this node. */
+  /** Returns whether this node has not yet seen the registration entry of a LUN's master. */
   boolean isMasterNew(LunMasterAssignment roles) {
     return roles
         .master()

@@ -11,9 +11,9 @@ import java.util.Optional;
  * @param mode the mode of the targets, as named by {@link IscsiTargetMultipathMode}; {@code mixed}
  *     if they have several modes; empty if there are no targets
  * @param state {@code ha} if each LUN has another head that can take over, and {@code single}
- *     otherwise; {@code unknown} while this node is not in its cluster and therefore serves nothing
- * @param reason why the state is {@code single} although several heads are up, or why hosts may not
- *     find all heads
+ *     otherwise; {@code unknown} if this node is not in its cluster and therefore serves nothing
+ * @param reason an explanation if the state is {@code single} although several heads are up, or if
+ *     hosts may be unable to find all heads
  * @param self the name of this node
  * @param components the components of this node's head, in the order in which they start
  * @param link the interlink between the heads; empty if this node has none
@@ -61,14 +61,13 @@ public record IscsiHeadsStatus(
   /**
    * A node that serves the targets, or did so earlier.
    *
-   * @param state {@code up}; {@code dying} while the node's death is not confirmed, so that no
-   *     other node takes over; or {@code away}
+   * @param state {@code up}, {@code dying} or {@code away}; {@code dying} means that the node's
+   *     death is not yet confirmed, so no other node takes over
    * @param role {@code master} if the node is the master of a LUN, and {@code slave} otherwise
    * @param preferred whether the node is the preferred master of a LUN
    * @param aluaState the state in which initiators see the LUNs through the node; {@code mixed} if
    *     the LUNs differ; empty if there are none
-   * @param waiting what the confirmation of the node's death is waiting for, and how to end the
-   *     wait
+   * @param waiting what must happen before the node's death is confirmed, and how to end the wait
    */
   public record Head(
       String node,

@@ -15,7 +15,10 @@ import java.util.TreeMap;
 import java.util.UUID;
 import java.util.stream.Stream;
 
-/** A builder for one head's status report on all heads and on the LUNs that they serve jointly. */
+/**
+ * A builder for the status report that one head produces. The report covers all heads and the LUNs
+ * that they serve jointly.
+ */
 final class IscsiHeadsStatusBuilder {
   private final String self;
   private final IscsiHeadsSnapshot heads;
@@ -25,7 +28,7 @@ final class IscsiHeadsStatusBuilder {
   private final Set<Integer> masters = new HashSet<>();
   private final Set<Integer> preferred = new HashSet<>();
 
-  /** The access states in which initiators see the LUNs, by the group of the head. */
+  /** The access states in which initiators see the LUNs, keyed by each head's port group. */
   private final TreeMap<Integer, Set<AccessState>> states = new TreeMap<>();
 
   /** Descriptions of the LUNs that fewer than two heads can serve. */
@@ -98,8 +101,8 @@ final class IscsiHeadsStatusBuilder {
   }
 
   /**
-   * Returns a warning that names the heads without an address of their own, which no other head can
-   * advertise to hosts.
+   * Returns a warning that names the heads without an explicit address. Other heads cannot
+   * advertise those heads to hosts.
    */
   private Optional<String> unadvertisedHeads() {
     List<String> nodes = IscsiHeadsSnapshot.of(living().toList()).withoutAddress();

@@ -29,8 +29,8 @@ final class IscsiTargetComponents {
   /**
    * One component of a head.
    *
-   * @param quiesce stops the component, however far its start has progressed, and returns when none
-   *     of its work is in progress
+   * @param quiesce stops the component, even if it is only partly started, and returns when none of
+   *     its work is in progress
    * @param state the human-readable state of the component once it has started
    */
   record Component(String name, Start start, Closeable quiesce, Supplier<String> state) {}

@@ -9,9 +9,9 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A SCSI command that returns its result only while this node's lease as the head is valid. After
- * the lease has expired, another node may be the head and may have changed reservations and blocks.
- * In that case, the session is ended and the result is discarded.
+ * A SCSI command that returns its result only if this node's lease as the head is still valid.
+ * After the lease has expired, another node may be the head and may have changed reservations and
+ * blocks. If the lease has expired, the session is ended and the result is discarded.
  */
 record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
     implements ScsiCommand {

@@ -39,7 +39,7 @@ record LogicalUnitFactory(
   /**
    * An array that is open as a logical unit.
    *
-   * @param medium the block device, whose size is 0 while the array is not running
+   * @param medium the block device, whose size is 0 when the array is not running
    * @param stranger supplies the LUN label on the array's disks if that label belongs to another
    *     node
    * @param rest the resources that the unit uses, including the medium; closed when the unit is no
@@ -74,8 +74,8 @@ record LogicalUnitFactory(
   }
 
   /**
-   * Opens a logical unit. From then on, only iSCSI initiators write to the unit's array, unless the
-   * LUN is shared with NBD clients.
+   * Opens a logical unit. Once the unit is open, only iSCSI initiators write to its array, unless
+   * the LUN is shared with NBD clients.
    */
   Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();

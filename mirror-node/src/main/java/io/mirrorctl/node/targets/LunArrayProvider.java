@@ -39,7 +39,7 @@ public interface LunArrayProvider {
 
   /**
    * Returns a device that represents an array for as long as the array is a LUN. The array need not
-   * be running yet, and may stop and start again. While the array is unavailable, the size of the
+   * be running yet, and may stop and start again. When the array is unavailable, the size of the
    * device is 0 and requests fail.
    *
    * <p>Closing the device detaches the array from the LUN without affecting the array. When {@code
@@ -47,15 +47,16 @@ public interface LunArrayProvider {
    *
    * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the
    *     LUN is shared with NBD clients
-   * @param ordered whether the array counts as available only if it is coherent
+   * @param ordered whether the array counts as available only if it is coherent (serializes
+   *     overlapping requests from different nodes)
    * @param admission called each time the array has started, before the LUN uses it; empty if the
    *     array is only inspected
    */
   BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
 
   /**
-   * A check that decides from the LUN label on the disks whether a LUN may use an array. The check
-   * may block on disk I/O.
+   * A check that reads the LUN label on an array's disks and decides whether a LUN may use the
+   * array. The check may block on disk I/O.
    */
   @FunctionalInterface
   interface Admission {
@@ -81,17 +82,17 @@ public interface LunArrayProvider {
   void claimEverywhere(UUID array) throws IOException;
 
   /**
-   * Makes an array that is a LUN on another node read-only for new NBD clients of this node. Unlike
-   * {@link #claim}, this method succeeds even if clients are connected.
+   * Makes an array read-only for new NBD clients of this node, because the array is a LUN on
+   * another node. Unlike {@link #claim}, this method succeeds even if clients are connected.
    *
    * @return the NBD clients that were already connected and may continue to write
    */
   List<String> claimElsewhere(UUID array);
 
   /**
-   * Reserves or releases the redo area for atomic writes at the end of a running array. Does
-   * nothing if the array is already in the requested state. The area stays reserved while other
-   * nodes use the array.
+   * Reserves or releases the redo area of a running array. The redo area lies at the end of the
+   * array and is used for atomic writes. Does nothing if the array is already in the requested
+   * state. The area stays reserved as long as other nodes use the array.
    *
    * @param force whether existing data in the area may be lost
    * @throws IOException if the area contains data

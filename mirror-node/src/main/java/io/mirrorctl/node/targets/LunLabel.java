@@ -57,8 +57,8 @@ public record LunLabel(
 
   /**
    * Returns the label that remains after an unmap. The owner field is set to "nobody", as earlier
-   * releases require. The last owner is appended to the target field, which earlier releases ignore
-   * in an unmapped label.
+   * releases require. The name of the last owner is appended to the target field. Earlier releases
+   * ignore the target field of an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -87,7 +87,7 @@ public record LunLabel(
 
   /**
    * Encodes the block sizes and the stale flag as attribute bits. These fields are kept out of the
-   * label's text, because earlier releases would reject them there.
+   * label's text, because earlier releases would reject a text that contained them.
    */
   public int attributes() {
     int sizes =
@@ -103,7 +103,8 @@ public record LunLabel(
    * Reads the label from the note that is stored on an array's disks. Returns empty if the note is
    * empty.
    *
-   * @param stale whether the note's seal shows that another program has used the array
+   * @param stale whether another program has used the array, according to the event count in the
+   *     note's {@code seal} field
    * @throws IOException if the text or the block sizes are invalid
    */
   public static Optional<LunLabel> read(Note note, boolean stale) throws IOException {

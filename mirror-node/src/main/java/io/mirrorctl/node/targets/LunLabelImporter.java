@@ -28,7 +28,8 @@ final class LunLabelImporter {
   private final Optional<LunLabel> label;
 
   /**
-   * Whether this node already knows the label from an earlier mapping, which it has since unmapped.
+   * Whether this node already knows the label, because this node mapped the array earlier and then
+   * unmapped it.
    */
   private final boolean seen;
 
@@ -47,8 +48,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map}. Such a crash leaves the LUN
-   * record behind, whereas an unmap removes the record.
+   * Returns whether a crash interrupted an earlier {@code target map}. An interrupted map leaves
+   * the LUN record behind, whereas an unmap removes the record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(card -> !card.isUnmapped()).isPresent()
@@ -122,8 +123,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns the LUN number that the label records for the same target, if the new LUN must keep
-   * that number.
+   * Returns the LUN number that the new LUN must keep, if any. The number comes from the label, and
+   * applies only if the label names the same target.
    */
   OptionalInt number() {
     Optional<LunLabel> binding =
@@ -158,7 +159,10 @@ final class LunLabelImporter {
                 .formatted(before.logical(), bytes));
   }
 
-  /** Restores the label after a failed map, so that another attempt reaches the same decision. */
+  /**
+   * Restores the label after {@code target map} has failed, so that a retry makes the same
+   * decisions.
+   */
   void restore() throws IOException {
     Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);
     if (place.isPresent() && seen) {

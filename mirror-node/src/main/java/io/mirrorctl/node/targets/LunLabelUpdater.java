@@ -9,9 +9,9 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps the on-disk label of a LUN consistent with the LUN's record. This class also prevents the
- * LUN from using an array whose label names another node as the owner, because this node does not
- * know the reservations made on that node.
+ * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also
+ * stops the LUN from using an array if the array's label names another node as the owner. This node
+ * would not know the reservations that were made on the owning node.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -198,8 +198,8 @@ final class LunLabelUpdater {
   }
 
   /**
-   * Replaces the label of an array, and records the new label's sequence number, so that this node
-   * treats all earlier labels as obsolete.
+   * Replaces the label of an array. This node records the new label's sequence number, and treats
+   * all earlier labels as obsolete.
    */
   static void replace(
       LunLabelStore.LabelStorage place, TargetStore store, UUID array, Optional<LunLabel> card)

@@ -140,8 +140,8 @@ final class LunMapping {
   }
 
   /**
-   * Returns the array's former LUN number, by which hosts know it. Throws if another array now has
-   * that number, because the operator must then decide what to do.
+   * Returns the array's former LUN number, which hosts still associate with the array. Throws if
+   * another array now has that number, because the operator must resolve the conflict.
    */
   private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {

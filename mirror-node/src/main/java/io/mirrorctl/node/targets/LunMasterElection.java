@@ -17,9 +17,9 @@ import java.util.function.UnaryOperator;
 
 /**
  * The component that ensures that each LUN has a master. The LUN record alone determines which head
- * is the master. The record changes only when two conditions hold. No head has a command in flight
- * that was admitted under the old record, and the unfinished work of any dead head has been taken
- * over.
+ * is the master. Two conditions must hold before the record changes. First, all commands that were
+ * admitted under the old record must have completed on every head. Second, the unfinished work of
+ * any dead head must have been taken over.
  *
  * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
  */
@@ -27,12 +27,15 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a head waits after becoming available again before it takes a LUN back from a less
-   * suitable master.
+   * The delay before a head that has become available again takes a LUN back from a less suitable
+   * master.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
-  /** The time after which any head takes over a LUN if the designated successor has not done so. */
+  /**
+   * How long the designated successor has to take over a LUN. After this timeout, any head may take
+   * over the LUN.
+   */
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
   private final int own;
@@ -53,8 +56,8 @@ final class LunMasterElection {
   }
 
   /**
-   * Checks each LUN, and starts to make this head its master where that is due. Does not wait for
-   * the result.
+   * Checks each LUN, and starts a takeover if this head should become the LUN's master. Does not
+   * wait for the result.
    */
   void checkMasters(Map<UUID, LogicalUnitFactory.Unit> units) {
     elections.keySet().retainAll(units.keySet());
@@ -74,9 +77,9 @@ final class LunMasterElection {
   }
 
   /**
-   * Suppresses failback to this head for all LUNs that currently have another master. Failback is
-   * enabled again after this head has been unavailable once more. This method returns when no
-   * attempt to become a master is in progress.
+   * Suppresses failback to this head for all LUNs that currently have another master. The
+   * suppression lasts until this head next becomes unavailable and returns. This method returns
+   * when no attempt to become a master is in progress.
    */
   void abstain() {
     elections.values().forEach(LunElection::abstain);
@@ -92,8 +95,8 @@ final class LunMasterElection {
     record Unavailable() implements Candidacy {}
 
     /**
-     * Failback was suppressed while this head was unavailable. The state changes to {@link Settled}
-     * when the head becomes available.
+     * The state of an unavailable head whose failback has been suppressed. The state changes to
+     * {@link Settled} when the head becomes available.
      */
     record Abstained() implements Candidacy {}
 
@@ -104,9 +107,10 @@ final class LunMasterElection {
     record Returning(long availableSince) implements Candidacy {}
 
     /**
-     * This head does not attempt a failback, because it has already been the master since it became
-     * available, or because failback was suppressed. Any other master is assumed to be intentional
-     * until this head becomes the LUN's preferred head.
+     * The state in which this head does not attempt a failback. Either this head has already been
+     * the master since it became available, or failback was suppressed. If another head is the
+     * master, this head treats that choice as intentional until this head becomes the LUN's
+     * preferred head.
      */
     record Settled(long availableSince) implements Candidacy {}
   }
@@ -263,8 +267,8 @@ final class LunMasterElection {
   }
 
   /**
-   * Returns whether a head has no interlink to the other heads, so that it would be the only path
-   * to the LUN if it became the master.
+   * Returns whether a head has no interlink to the other heads. If a head without an interlink
+   * became the master, it would be the only path to the LUN.
    */
   private static boolean isOnlyPath(
       LogicalUnitFactory.Unit unit, IscsiHeadsSnapshot now, int head) {

@@ -29,8 +29,9 @@ import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 
 /**
- * The service on one head for the multi-head targets, which several heads of a cluster serve
- * together; see docs/protocols/heads.md. An instance serves one incarnation of the node.
+ * The service that serves multi-head targets on this node; see docs/protocols/heads.md. A
+ * multi-head target is served by several cluster nodes (heads) together. An instance serves one
+ * incarnation of the node.
  *
  * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of
  * {@link NodeTargetManager}.
@@ -63,9 +64,9 @@ public final class MultiHeadTargetService implements Closeable {
   private final InterlinkForwardingService link;
 
   /**
-   * The components of this head, which stop in reverse order. On a stop, other heads first become
-   * the masters of this head's LUNs. The portals then close, and finally the other heads learn that
-   * this head no longer has any arrays.
+   * The components of this head, which stop in reverse order. When this head stops, other heads
+   * first become the masters of its LUNs. The portals close after that handover. As the last step
+   * of a stop, the other heads learn that this head no longer has any arrays.
    */
   private final IscsiTargetComponents components;
 
@@ -194,8 +195,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Waits until a LUN is ready. A dead node's work on the LUN's array may have to be taken over
-   * first, which does not take long.
+   * Waits until a LUN is ready. The LUN's array may first need a short takeover of a dead node's
+   * work.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
     long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
@@ -216,11 +217,9 @@ public final class MultiHeadTargetService implements Closeable {
   List<String> initiatorsElsewhere(String target) {
     return heads().sessions(target).stream()
         .filter(session ->
-            !session
-                .head()
-                .equals(
-                    node)) // The sessions of this node are excluded, because its own targets have
-        // more current data on them.
+            // The sessions of this node are excluded, because its own targets have more current
+            // data on them.
+            !session.head().equals(node))
         .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
         .distinct()
         .toList();
@@ -350,7 +349,8 @@ public final class MultiHeadTargetService implements Closeable {
   // Heads
 
   /**
-   * Reads the entries that all heads have published so far, unless this head has lost its lease.
+   * Reads the entries that all heads have published so far. Does not read them if this head has
+   * lost its lease.
    */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
@@ -466,8 +466,8 @@ public final class MultiHeadTargetService implements Closeable {
   private void publishIdle() {
     publishLock.lock();
     try {
-      if (gates
-          .hasLease()) { // Without a lease, the other heads already treat this head as offline.
+      // Without a lease, the other heads already treat this head as offline.
+      if (gates.hasLease()) {
         store.publish(entry(List.of(), Map.of()));
       }
     } catch (IOException e) {

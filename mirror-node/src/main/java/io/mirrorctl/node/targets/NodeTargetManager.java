@@ -21,10 +21,10 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI targets of a node or its cluster, and the logic that determines when this node serves
- * them. A failover target has no {@code IscsiTargetMultipathMode} and is served by one head at a
- * time. A standalone node is always the head of its own targets. A multi-head target has a mode and
- * is served by several heads together.
+ * The manager of the iSCSI targets of a node or its cluster. The manager determines when this node
+ * serves each target. A failover target has no {@code IscsiTargetMultipathMode} and is served by
+ * one node (head) at a time. A standalone node is always the head of its own targets. A multi-head
+ * target has a multipath mode and is served by several heads together.
  *
  * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
  */
@@ -47,9 +47,9 @@ public final class NodeTargetManager implements Closeable {
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
-   * A listener for initiator events that operators should know about. The initiator and the message
-   * form a sentence when they are joined. After a flood of events, text such as "8 more" replaces
-   * the initiator's name.
+   * A listener for initiator events that operators should know about. Each event has an initiator
+   * name and a message; the name followed by the message forms one sentence. After a flood of
+   * events, text such as "8 more" replaces the initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
    */
@@ -147,7 +147,8 @@ public final class NodeTargetManager implements Closeable {
   /**
    * Makes this node the head of the cluster's failover targets, which one head serves at a time.
    *
-   * @param gates the gates of this incarnation
+   * @param gates the manager of this incarnation's gates (the cluster locks that admit commands to
+   *     LUNs)
    * @param isHead returns whether, at the time of the call, no other node can be the head
    */
   public void begin(
@@ -205,8 +206,8 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Stops being the head of the failover targets, which reverses {@link #begin}. No initiator may
-   * still be connected.
+   * Stops serving the failover targets on this node. This method reverses {@link #begin}. No
+   * initiator may still be connected.
    */
   public void end() throws IOException {
     changes.lock();
@@ -227,10 +228,11 @@ public final class NodeTargetManager implements Closeable {
   /**
    * Makes this node one of the heads that serve the cluster's multi-head targets.
    *
-   * @param gates the gates of this incarnation
+   * @param gates the manager of this incarnation's gates (the cluster locks that admit commands to
+   *     LUNs)
    * @param group the tag of this node's portal group
-   * @param door the portals, which are opened when there is a target to serve, but not before
-   *     {@link MultiHeadTargetService#begin}
+   * @param door the portals. They open when there is a target to serve, but not before {@link
+   *     MultiHeadTargetService#begin}
    */
   public MultiHeadTargetService join(
       ClusterLunAdmissionManager gates,
@@ -264,7 +266,7 @@ public final class NodeTargetManager implements Closeable {
     known.joint().ifPresent(MultiHeadTargetService::arraysChanged);
   }
 
-  /** Stops being a head of the multi-head targets, which reverses {@link #join}. */
+  /** Stops serving the multi-head targets on this node. This method reverses {@link #join}. */
   public void leave() throws IOException {
     Optional<MultiHeadTargetService> ours = known.joint();
     if (ours.isEmpty()) {
@@ -316,8 +318,9 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Makes every array that is a LUN of any node read-only for the NBD clients of this node. The
-   * logical units of targets that only this node serves claim their arrays themselves.
+   * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN. If
+   * only this node serves a target, the target's logical units make their arrays read-only
+   * themselves.
    */
   private void claim() {
     var luns = new HashSet<UUID>();

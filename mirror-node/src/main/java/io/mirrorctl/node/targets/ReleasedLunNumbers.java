@@ -18,9 +18,9 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * The LUN numbers that a target used for arrays that have since been unmapped. A host that was
- * connected during the unmapping may still have the old disk open. If the number were reused, that
- * host would write to the wrong array.
+ * The LUN numbers that a target released when arrays were unmapped. If a host was connected during
+ * the unmapping, it may still have the old disk open. If the LUN number were reused, a host with
+ * the old disk open would write to the wrong array.
  *
  * @param former the released numbers, oldest first; each number appears once
  */
@@ -49,8 +49,9 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
 
   /**
    * Chooses a LUN number for an array. The first choice is the array's previous number, and the
-   * second is a number that was never used. The last choice is the oldest released number that no
-   * connected initiator can still have open. Returns empty if no number qualifies.
+   * second is a number that was never used. The last choice is the oldest released number, skipping
+   * any number that a connected initiator may still have open. Returns empty if no number
+   * qualifies.
    *
    * @param taken the numbers of the current LUNs
    * @param connected the connected initiators
@@ -96,8 +97,8 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
   }
 
   /**
-   * Returns a copy that records that an array released its number while the given initiators were
-   * connected.
+   * Returns a copy with one more released LUN number. The copy records the array that had the
+   * number and the initiators that were connected at the time.
    */
   ReleasedLunNumbers withReleased(int number, UUID array, Collection<String> connected) {
     var next =

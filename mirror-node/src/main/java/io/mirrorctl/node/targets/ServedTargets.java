@@ -217,8 +217,8 @@ final class ServedTargets {
   }
 
   /**
-   * Closes the LUNs and releases their arrays. If a LUN cannot be closed, only its own array stays
-   * claimed.
+   * Closes the LUNs and releases their arrays. If a LUN cannot be closed, that LUN's array stays
+   * claimed, but the other arrays are still released.
    */
   private void close(List<TargetRecord.Lun> luns) throws IOException {
     try (Closer each = Closer.create()) {

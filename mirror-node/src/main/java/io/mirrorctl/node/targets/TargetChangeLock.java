@@ -21,10 +21,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Serializes target changes among the heads of a cluster, and ensures that every head has applied a
- * change before the change is acknowledged. See docs/protocols/heads.md.
+ * A cluster lock that serializes target changes among the heads of a cluster. The lock also ensures
+ * that every head has applied a change before the change is acknowledged. See
+ * docs/protocols/heads.md.
  *
- * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head
+ * <p>A head holds the lock {@code targets-turn} in EX mode for the duration of a change. Every head
  * holds {@code targets-known} in PR mode. After making a change, a head requests {@code
  * targets-known} in EX mode. Each other head releases {@code targets-known} once it has applied the
  * change.
@@ -88,7 +89,10 @@ final class TargetChangeLock implements Closeable {
     }
   }
 
-  /** Runs a change of targets while no other head changes them. */
+  /**
+   * Runs a change to the targets, and prevents other heads from changing the targets at the same
+   * time.
+   */
   <T> T change(Await.Task<T> change) throws IOException {
     acquireLocalLock();
     try {
@@ -240,8 +244,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the changes of other heads. From now on, another head that makes a change waits
-   * until this lock is closed.
+   * Stops applying the changes of other heads. If another head makes a change after this call, that
+   * head waits until this lock is closed.
    */
   void end() {
     closed = true;

@@ -18,10 +18,10 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.stream.Stream;
 
 /**
- * Applies the targets of a node's configuration file. LUNs and initiators that the file omits are
- * removed, and LUNs that already match keep their reservations.
+ * The component that applies the targets from a node's configuration file. It removes LUNs and
+ * initiators that the file omits. LUNs that already match the file keep their reservations.
  *
- * <p>The file is applied only when the node starts. Afterwards the stored targets are
+ * <p>The file is applied only when the node starts. After startup, the stored targets are
  * authoritative, so that a failover to a node with a different file changes nothing.
  *
  * <p>Threading: any thread.
@@ -58,9 +58,9 @@ public final class TargetConfigApplier {
 
   /**
    * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if its
-   * entry differs from another head's entry and has not been edited since this node's previous
-   * start. Without this rule, the order in which the nodes boot would decide which configuration
-   * file takes effect.
+   * configuration entry differs from another head's entry and has not been edited since this node's
+   * previous start. If conflicting entries were not skipped, the nodes' boot order would decide
+   * which configuration file takes effect.
    */
   public synchronized void compareWithOtherHeads(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -69,8 +69,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Records in the cluster the target entries of the configuration file with which this node has
-   * started.
+   * Stores this node's startup configuration of targets in the cluster. The entries come from the
+   * node's configuration file.
    */
   public void recordStart(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -91,8 +91,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Keeps the targets as another head has served them, and logs a warning for each target that
-   * differs from the configuration file.
+   * Keeps the targets unchanged, as another head has been serving them. Logs a warning for each
+   * target that differs from the configuration file.
    */
   public synchronized void adoptRunning() {
     started = true;
@@ -292,10 +292,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the command that maps the array at its previous LUN number. An array that had no number
-   * gets one that is derived from its position in the configured list. The position is used because
-   * arrays may start in any order, and a node that has lost its state must assign the same numbers
-   * again.
+   * Returns the command that maps the array at its previous LUN number. If the array had no number,
+   * the number is derived from the array's position in the configured list. The list position is
+   * used because arrays may start in any order, and a node must assign the same numbers again after
+   * losing its state.
    */
   private TargetChangeRequest.Map numbered(
       WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)

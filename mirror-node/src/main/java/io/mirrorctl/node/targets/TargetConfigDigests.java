@@ -11,9 +11,9 @@ import java.util.Set;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * The digests of the target configuration with which each head of a cluster last started. A head's
- * record has one line for each target, with the target's name and a digest of its configuration
- * entry (docs/reference/formats.md).
+ * The digests of each head's target configuration, as of that head's last start. A head's record
+ * has one line for each target, with the target's name and a digest of its configuration entry
+ * (docs/reference/formats.md).
  */
 final class TargetConfigDigests {
   private static final String HEADER = "mirrorctl-configured 1\n";

@@ -176,8 +176,8 @@ public final class TargetOperations {
 
   /**
    * Returns the initiators that may be using the target: the {@link #connected} initiators and the
-   * initiators that are allowed by name. The latter are included because a host may have lost its
-   * connection only briefly.
+   * initiators that are allowed by name. An allowed initiator counts even if it is not connected,
+   * because its host may have lost the connection only briefly.
    */
   private List<String> users(ServedTarget target) {
     Stream<String> known =
@@ -231,8 +231,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Replaces the target's record, and returns once no request from an initiator that the new record
-   * excludes can take effect.
+   * Replaces the target's record. If the new record excludes an initiator, this method waits until
+   * no request from that initiator can take effect.
    */
   private static void replace(ServedTargets served, ServedTarget target, TargetRecord now)
       throws IOException {
@@ -252,10 +252,8 @@ public final class TargetOperations {
     Optional<TargetRecord> joint = known.localRecord(name).filter(TargetRecord::hasMode);
     if (joint.isEmpty()) {
       var _ = locked(() -> allowOnly(known.requireSingle(), name, entries));
-    } else if (!joint
-        .get()
-        .initiators()
-        .equals(entries)) { // If nothing changes, there is no need to wait for other nodes.
+    } else if (!joint.get().initiators().equals(entries)) {
+      // If nothing changes, there is no need to wait for other nodes.
       var _ =
           runExclusively(() -> true, () -> allowOnly(known.requireJoint().served(), name, entries));
     }
@@ -335,8 +333,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs
-   * that preferred the removed head now prefer their current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators. If a LUN
+   * preferred the removed head, the LUN now prefers its current master.
    */
   public String forget(String head) throws IOException {
     return known.requireJoint().forget(head);

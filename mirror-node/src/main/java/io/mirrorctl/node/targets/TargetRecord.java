@@ -95,8 +95,8 @@ public record TargetRecord(
 
     /**
      * Returns whether this LUN can be served from its array when the array is running under the
-     * given name. An array that was assembled with {@code --readonly} may have older data than the
-     * same array under another name.
+     * given name. If an array was assembled with {@code --readonly}, its data may be older than the
+     * data of the same array running under another name.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
@@ -147,8 +147,8 @@ public record TargetRecord(
   /**
    * A CHAP user name and the location of its secret.
    *
-   * @param secretFile the absolute path of the file that contains the secret, which is not stored
-   *     anywhere else
+   * @param secretFile the absolute path of the file that contains the secret; the secret is not
+   *     stored anywhere else
    */
   public record Proof(String user, String secretFile) {
     private static final int MAX_USER_LENGTH = 255;

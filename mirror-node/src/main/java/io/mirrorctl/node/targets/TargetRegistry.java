@@ -15,11 +15,12 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of
- * the other nodes. A failover target has no {@code IscsiTargetMultipathMode} and is served by one
- * head at a time. A multi-head target has a mode and is served by several heads together.
+ * A node's registry of iSCSI targets. The registry lists the targets that this node serves and, in
+ * a cluster, the targets of the other nodes. A head is a node that serves iSCSI targets. A failover
+ * target has no {@code IscsiTargetMultipathMode} and is served by one head at a time. A multi-head
+ * target has a multipath mode and is served by several heads concurrently.
  *
- * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
+ * <p>Threading: one thread at a time modifies the registry, and any thread may read the registry.
  */
 public final class TargetRegistry {
   private final String node;
@@ -27,8 +28,8 @@ public final class TargetRegistry {
   private final LunArrayProvider arrays;
 
   /**
-   * The failover targets, which one head serves at a time; null while another node of the cluster
-   * may be serving them.
+   * The failover targets, which are served by one head at a time. The field is null when another
+   * node of the cluster may be serving these targets.
    */
   private volatile @Nullable ServedTargets single;
 
@@ -36,14 +37,14 @@ public final class TargetRegistry {
   private volatile @Nullable MultiHeadTargetService joint;
 
   /**
-   * Whether this node has ever been a head of the multi-head targets. Such a node becomes a head
+   * Whether this node has ever been a head of the multi-head targets. A former head becomes a head
    * again when it rejoins the cluster.
    */
   private volatile boolean isHead;
 
   /**
-   * The lease check of the incarnation that served targets most recently. The check is kept after
-   * those targets are closed, because sessions and logins can outlive them.
+   * Checks the lease under which this node most recently served targets. The registry keeps this
+   * check after the targets are closed, because sessions and logins can outlive the targets.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -59,10 +60,10 @@ public final class TargetRegistry {
   private volatile Map<UUID, Long> identities = Map.of();
 
   /**
-   * The use of an array as a LUN.
+   * A description of how an array is used as a LUN.
    *
-   * @param initiators the initiators that are connected to the target on this node, or on a head
-   *     that depends on this node for the LUN
+   * @param initiators the initiators that are connected to the target, either on this node or on
+   *     another head that depends on this node for the LUN
    */
   public record Use(String target, TargetRecord.Lun lun, List<String> initiators) {
     @Override
@@ -92,8 +93,8 @@ public final class TargetRegistry {
   void endSingle(ServedTargets ours) {
     single = null;
     head = Optional::empty;
-    if (ours.isLoaded()) { // If loading did not finish, keep the earlier records, which are more
-      // complete.
+    // If loading did not finish, keep the earlier records, which are more complete.
+    if (ours.isLoaded()) {
       records =
           Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
               .toList();
@@ -139,8 +140,9 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has
-   * changed the targets that this node serves or most recently served.
+   * Returns whether this node's lease is valid. As long as the lease is valid, no other node has
+   * changed this node's targets. This node's targets are the ones that it serves now or served most
+   * recently.
    */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
@@ -155,9 +157,9 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the failover targets, which one head serves at a time.
+   * Returns the failover targets, which are served by one head at a time.
    *
-   * @throws CommandException if they cannot be changed on this node
+   * @throws CommandException if the failover targets cannot be changed on this node
    */
   ServedTargets requireSingle() throws CommandException {
     // This node may still be listed as the head if it has just stopped serving.
@@ -193,7 +195,10 @@ public final class TargetRegistry {
                             : "run the command on " + String.join(" or ", others))));
   }
 
-  /** Returns the sets of failover targets and multi-head targets that this node serves. */
+  /**
+   * Returns the target sets that this node serves. The failover targets form one set, and the
+   * multi-head targets form another.
+   */
   Stream<ServedTargets> served() {
     return Stream.concat(single().stream(), joint().map(MultiHeadTargetService::served).stream());
   }
@@ -244,8 +249,8 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns how an array is used as a LUN, like {@link #use}, but first catches up with recent
-   * changes by other nodes.
+   * Returns how an array is used as a LUN. Unlike {@link #use}, this method first reads the recent
+   * changes that other nodes have made.
    */
   public Optional<Use> useNow(UUID array) throws IOException {
     MultiHeadTargetService ours = joint;
@@ -322,9 +327,9 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the status of the heads, as {@code ha status} shows it.
+   * Returns the status of the iSCSI heads in the form that {@code ha status} shows.
    *
-   * @param dying the incarnations that have not been declared dead yet, with the reason for each
+   * @param dying the node incarnations that are not yet declared dead, each with the reason
    */
   public IscsiHeadsStatus heads(Map<Long, String> dying) throws CommandException {
     return joint == null && isHead ? IscsiHeadsStatus.unknown(node) : requireJoint().status(dying);
@@ -342,8 +347,9 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the heads of the multi-head targets that advertise no address of their own. A host that
-   * runs discovery against another node does not learn of the paths through these heads.
+   * Returns the heads of the multi-head targets that do not advertise their own address. If a host
+   * runs iSCSI discovery against a different node, the host does not find the paths through the
+   * returned heads.
    */
   public List<String> headsWithoutAddress() {
     return heads().withoutAddress();
@@ -365,7 +371,10 @@ public final class TargetRegistry {
             .toList();
   }
 
-  /** Returns this node's interlink, if it has one. */
+  /**
+   * Returns the status of this node's interlink, if the node has one. The interlink is the
+   * connection over which one iSCSI head forwards SCSI commands to another.
+   */
   public Optional<IscsiHeadsStatus.Link> link() {
     return joint().flatMap(ours -> ours.status(Map.of()).link());
   }

@@ -8,14 +8,17 @@ import java.util.UUID;
 import java.util.function.Function;
 
 /**
- * The status of a target as shown by {@code target list}. The component names are the JSON keys.
+ * The status of a target as shown by {@code target list}. The names of the record components are
+ * the JSON keys.
  *
  * @param iqn the name of the target
- * @param mode {@code single} if the target belongs to one node, {@code failover} if one node of a
- *     cluster serves it at a time, and otherwise the name of its {@link IscsiTargetMultipathMode}
- * @param balanced whether all heads are equal to the master
- * @param head the node that currently serves the target, or empty if no node does or several nodes
- *     can
+ * @param mode {@code single} if the target belongs to one node; {@code failover} if one cluster
+ *     node at a time serves the target; otherwise the name of the target's {@link
+ *     IscsiTargetMultipathMode}
+ * @param balanced whether the multipath mode is {@code BALANCED}, in which all heads rank equally
+ *     with the master
+ * @param head the node that currently serves the target; empty if no node serves the target, or if
+ *     several nodes can serve it concurrently
  * @param heads all nodes that serve the target
  * @param initiators the initiators that may log in
  * @param sessions the sessions of the initiators that are logged in
@@ -31,10 +34,10 @@ public record TargetStatus(
     List<Session> sessions) {
 
   /**
-   * Returns the status of a target, with the heads that serve it and the state of its LUNs on this
-   * node.
+   * Returns the status of a target. The status lists the heads that serve the target, and gives the
+   * state of each LUN on this node.
    *
-   * @param units returns the unit for each LUN that this node serves
+   * @param units returns the logical unit for each LUN that this node serves
    * @param identities the WWIDs of the LUNs that other nodes serve
    */
   static TargetStatus of(
@@ -58,7 +61,10 @@ public record TargetStatus(
         sessions);
   }
 
-  /** Returns the explanation and remedy for a LUN that is not served because its record is lost. */
+  /**
+   * Returns a message for a LUN whose stored reservations are lost. The message explains why the
+   * LUN is not served and what the operator can do.
+   */
   public static String lost(String array) {
     return ("ZooKeeper has lost the reservations of this LUN; stop the initiators that rely on"
             + " reservations, then run mirrorctl ha renew %s")
@@ -66,8 +72,8 @@ public record TargetStatus(
   }
 
   /**
-   * Returns the explanation and remedy for a LUN that is not served because its LUN label names
-   * another node.
+   * Returns a message for a LUN whose LUN label names another node. The message explains why the
+   * LUN is not served and what the operator can do.
    */
   public static String foreign(String target, int lun, String array) {
     return ("its LUN label says that it is another node's LUN; run mirrorctl target unmap %s"

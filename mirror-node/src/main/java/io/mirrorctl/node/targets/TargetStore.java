@@ -7,12 +7,12 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Persistent storage for targets and the records of their LUNs. Only one node at a time uses the
- * stored records, until that node closes this store or exits.
+ * Persistent storage for targets and the records of their LUNs. One node has exclusive use of the
+ * stored records until that node closes this store or exits.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: only one thread at a time may use the store.
  *
- * <p>Failure: unreadable data is never treated as absent, because that would make LUNs disappear.
+ * <p>Failure: the store never treats unreadable data as absent, because LUNs would then disappear.
  */
 interface TargetStore extends Closeable {
 
@@ -25,10 +25,10 @@ interface TargetStore extends Closeable {
    */
   void put(TargetRecord target) throws IOException;
 
-  /** Removes a target and the record of its previously used LUN numbers. */
+  /** Removes a target, together with the list of LUN numbers that the target used earlier. */
   void remove(String name) throws IOException;
 
-  /** Returns the target's LUN numbers that belonged to arrays that have since been unmapped. */
+  /** Returns the LUN numbers that the target used earlier for arrays that are now unmapped. */
   ReleasedLunNumbers numbers(String target) throws IOException;
 
   /**
@@ -38,15 +38,16 @@ interface TargetStore extends Closeable {
   void putNumbers(String target, ReleasedLunNumbers numbers) throws IOException;
 
   /**
-   * Returns the store that holds an array's LUN record while the array is mapped; see
-   * docs/reference/formats.md.
+   * Returns the store for an array's LUN record. The store keeps the record as long as the array is
+   * mapped; see docs/reference/formats.md.
    */
   LunRecordStore lun(UUID array);
 
   /**
-   * Returns the number of the last LUN label that this node wrote to, or adopted from, the array's
-   * disks. Labels with lower numbers are obsolete, even after the array has been unmapped. Returns
-   * 0 if LUN records are stored elsewhere.
+   * Returns the sequence number of the last LUN label that this node used for the array. This node
+   * either wrote that label to the array's disks or adopted the label from the disks. Labels with
+   * lower numbers are obsolete, even after the array has been unmapped. Returns 0 if LUN records
+   * are stored elsewhere.
    */
   default long lastCard(UUID array) throws IOException {
     return 0;

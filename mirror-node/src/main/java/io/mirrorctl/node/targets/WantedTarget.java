@@ -13,10 +13,10 @@ import java.util.Set;
 /**
  * A target as defined in the node's configuration, with all its LUNs and initiators.
  *
- * @param mode the mode in which all heads of the cluster serve the target together, or empty if one
- *     head serves it at a time
- * @param luns the LUNs, expressed as the commands that would map them
- * @param initiators the initiators, expressed as the commands that would allow them
+ * @param mode the multipath mode if all heads of the cluster serve the target concurrently; empty
+ *     if one head at a time serves the target
+ * @param luns the LUNs, each in the form of a map command
+ * @param initiators the initiators, each in the form of an allow command
  */
 public record WantedTarget(
     String name,

@@ -43,7 +43,8 @@ class FencingReportTest {
         .endsWith("mirrorctl eject n2 --fenced on a node that is up");
     assertThat(life.notJoined(failure))
         .hasMessageStartingWith("no place; first start a node that has --fence")
-        .hasMessageContaining("n2 can no longer write, start this node once with --fence exec:true");
+        .hasMessageContaining(
+            "n2 can no longer write, start this node once with --fence exec:true");
     life.joined();
     life.unfenced(new Incarnation(3, 8), "the switch is off");
     assertThat(events.getLast().name()).isEqualTo("unfenced");

@@ -52,8 +52,8 @@ public final class InterlinkConnectionManager implements Closeable {
   private static final int CONNECT_MILLIS = 2_000;
 
   /**
-   * The maximum number of incoming connections, from peers of any identity. Each peer must complete
-   * the handshake in time.
+   * The maximum number of incoming connections, including connections from unidentified peers. Each
+   * peer must complete the handshake in time.
    */
   private static final int MAX_INCOMING_CONNECTIONS = 16;
 
@@ -171,7 +171,8 @@ public final class InterlinkConnectionManager implements Closeable {
   }
 
   /**
-   * Waits for a condition for which {@link #changed} is signalled, and returns false on timeout.
+   * Waits until a condition is true, and returns false on timeout. Code that makes the condition
+   * true must signal {@link #changed}.
    *
    * @param reached the condition, which is evaluated with the lock held
    */
@@ -316,10 +317,9 @@ public final class InterlinkConnectionManager implements Closeable {
       // The reader consumes all available data, so a second read would find nothing.
       line.setWaitBeforeRead(true);
       return new InterlinkSession(env, transport, input, other, listener, before, takesLoaded);
-    } catch (
-        SSLException
-            e) { // In TLS, the connecting side can finish the handshake before the other side has
-      // accepted its certificate.
+    } catch (SSLException e) {
+      // In TLS, the connecting side can finish the handshake before the other side has accepted its
+      // certificate.
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
@@ -363,10 +363,10 @@ public final class InterlinkConnectionManager implements Closeable {
   }
 
   /**
-   * Makes the given session the current one. The previous session, which the other head has
-   * abandoned, is ended first, and this method waits until it has stopped.
+   * Makes the given session the current one. This method first ends the previous session, which the
+   * other head has abandoned, and waits until that session has stopped.
    *
-   * @return false if the new session is no longer needed either
+   * @return false if a newer session has arrived or the link has been closed in the meantime
    */
   private boolean takeOver(InterlinkSession session) {
     lock.lock();
@@ -425,8 +425,8 @@ public final class InterlinkConnectionManager implements Closeable {
 
   /**
    * Notifies the other head and shuts the interlink down. When this method returns, the listener
-   * receives no further calls and all threads of the link have stopped. The method returns after
-   * five seconds in any case.
+   * receives no further calls and all threads of the link have stopped. However, this method never
+   * waits longer than five seconds.
    */
   @Override
   public void close() throws IOException {

@@ -12,7 +12,7 @@ import java.util.Map;
  * The 16-byte header that precedes each payload on the interlink. The header contains the payload's
  * length, channel, kind and flags, and the ID of the operation to which the payload belongs.
  *
- * @param last whether the frame ends a text or a transfer
+ * @param last whether this is the last frame of a text or of a data transfer
  */
 record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
   static final int HEADER_BYTES = 16;
@@ -46,7 +46,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     }
   }
 
-  /** The frame types, each with its channel and its number within that channel. */
+  /** The frame types. Each type belongs to a channel and has a number within that channel. */
   enum Kind {
     HELLO(0, 1, Form.TEXT),
     READY(0, 2, Form.MESSAGE),
@@ -66,7 +66,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     PULL(2, 2, Form.MESSAGE),
     /** Data that was requested by a pull. */
     PULLED(2, 3, Form.PIECE),
-    /** The completion of a push, or of a pull that has failed. */
+    /** A notice that a data push has completed, or that a data pull has failed. */
     DONE(2, 4, Form.MESSAGE),
     /** A frame type that no release sends and that the receiver ignores. */
     NOTICE(3, 1, Form.MESSAGE);
@@ -75,8 +75,8 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
     /**
-     * The channel and the number combined into one 16-bit value, as the two bytes are read from the
-     * header.
+     * The frame type's channel and number as one 16-bit value. The value matches the two header
+     * bytes when they are read together.
      */
     private final int code;
 

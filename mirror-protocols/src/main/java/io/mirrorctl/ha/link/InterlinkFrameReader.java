@@ -13,12 +13,13 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The reader thread of an interlink. The reader also submits the commands that arrive together, so
- * that no other thread has to be woken for them. The reader does not wait for those commands to
- * complete, because measurements showed that waiting costs more system calls than it saves.
+ * The thread that reads frames from an interlink. The reader also submits each group of incoming
+ * commands itself, so that no other thread has to be woken. The reader does not wait for the
+ * commands to complete, because measurements showed that waiting costs more system calls than it
+ * saves.
  *
- * <p>A disk may block the reader while it submits commands. {@link #replaceIfBlocked} then starts
- * another thread that continues reading, so that pings are still answered.
+ * <p>A disk may block the reader during a submission. If the reader is blocked, {@link
+ * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
  * #replaceIfBlocked}.
@@ -58,7 +59,10 @@ final class InterlinkFrameReader {
   private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
       new AtomicReference<>();
 
-  /** The submission that was in progress at the previous call of {@link #replaceIfBlocked}. */
+  /**
+   * The group of commands that the reader was submitting when {@link #replaceIfBlocked} was last
+   * called.
+   */
   private @Nullable List<Consumer<Batch>> lastSeen;
 
   /** The number of former reader threads that are still blocked by a disk. */
@@ -110,9 +114,9 @@ final class InterlinkFrameReader {
   private boolean submitArrived() {
     List<Consumer<Batch>> arrived = starts;
     starts = new ArrayList<>();
-    if (held.get()
-        > 0) { // The disk that blocks a former reader could also block this thread, so submit on
-      // another thread.
+    // The disk that blocks a former reader could also block this thread, so submit on another
+    // thread.
+    if (held.get() > 0) {
       env.ioWhenPossible(() -> submit(arrived));
       return true;
     }
@@ -122,8 +126,8 @@ final class InterlinkFrameReader {
   }
 
   /**
-   * Submits a group of commands. This method never throws, because only the current reader may
-   * report that reading has stopped, and this thread may have been replaced.
+   * Submits a group of commands. This method never throws, because another thread may have replaced
+   * this thread as the reader. Only the current reader may report that reading has stopped.
    */
   private void submit(List<Consumer<Batch>> together) {
     try {
@@ -144,8 +148,8 @@ final class InterlinkFrameReader {
   }
 
   /**
-   * Starts another reader thread if the reader is still submitting the same commands as at the
-   * previous call.
+   * Starts a new reader thread if the current reader is stuck. The reader is stuck if it has been
+   * submitting the same commands since the previous call to this method.
    */
   @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
   void replaceIfBlocked() {

@@ -23,9 +23,9 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * The handshake in which two heads verify that their settings match. Each head sends a hello,
- * starting with the head that initiated the connection. Each head then reports either that it is
- * ready or which setting differs.
+ * The handshake in which two heads verify that their settings match. Each head sends a hello
+ * message, and the head that initiated the connection sends first. After the hello messages, each
+ * head either reports that it is ready or names the setting that differs.
  *
  * <p>Threading: used by one thread.
  */
@@ -173,8 +173,9 @@ final class InterlinkHandshake {
 
     /**
      * The version of the interlink protocol, which is independent of the release. Heads with
-     * different protocol versions do not connect. To stay compatible, announce a new feature in a
-     * field that earlier releases fill with zeroes, as READY does.
+     * different protocol versions do not connect. To add a feature without changing the version,
+     * announce the feature in a field that earlier releases fill with zeroes. The READY message
+     * announces a feature in this way.
      */
     private static final String VERSION = "2";
 
@@ -222,10 +223,10 @@ final class InterlinkHandshake {
     }
 
     /**
-     * Compares this expected hello with the received hello.
+     * Compares the received hello message with this one, which is the expected message.
      *
-     * @return the first difference, looking at this hello's fields first and then at those of the
-     *     received hello
+     * @return the first difference; the expected message's fields are checked before the received
+     *     message's fields
      */
     Optional<Difference> firstDifference(Hello came) {
       return Sets.union(fields.keySet(), came.fields.keySet()).stream()

@@ -5,8 +5,8 @@ import java.nio.ByteBuffer;
 
 /**
  * A listener that receives everything that arrives over the interlink, in order and on one thread
- * at a time. The listener must not block, because the other head receives no responses while the
- * calling thread is blocked.
+ * at a time. The listener must not block, because a blocked listener stops all responses to the
+ * other head.
  */
 public interface InterlinkMessageListener {
 

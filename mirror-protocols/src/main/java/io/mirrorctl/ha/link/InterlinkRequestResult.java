@@ -11,9 +11,14 @@ public enum InterlinkRequestResult {
    * that it has arrived.
    */
   SUCCESS,
-  /** The other head no longer lends the buffer. */
+  /**
+   * The remote buffer is no longer available, because the other head has withdrawn access to it.
+   */
   ERROR,
-  /** The data is empty or its length differs from that of the remote location. Nothing was sent. */
+  /**
+   * The data is empty, or the data and the remote buffer region have different lengths. Nothing was
+   * sent.
+   */
   INVALID,
   /** The link is down. Anything that was in flight may or may not have arrived. */
   DISCONNECTED,

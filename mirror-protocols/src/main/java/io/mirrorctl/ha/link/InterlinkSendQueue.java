@@ -30,26 +30,26 @@ final class InterlinkSendQueue
   private static final int MAX_MESSAGES = 1024;
 
   /**
-   * The maximum number of queued messages including replies, which may exceed {@link
-   * #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
+   * The maximum number of queued messages when replies are included. Replies may fill the queue
+   * beyond {@link #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
    */
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
   /**
-   * The maximum number of queued transfers, which covers all buffers that each of the two heads can
-   * lend.
+   * The maximum number of queued transfers. The limit allows one transfer for every buffer that
+   * either head can share with the other.
    */
   private static final int MAX_TRANSFERS = 2 * InterlinkSession.BUFFERS;
 
-  /** The maximum number of data pieces behind which a message may have to wait. */
+  /** The maximum number of data pieces that can be queued ahead of a message. */
   private static final int MAX_PIECES = 2;
 
   private static final int ONE_MESSAGE =
       InterlinkFrameHeader.HEADER_BYTES + InterlinkFrameHeader.MESSAGE_BYTES;
 
   /**
-   * The size at which nothing more is added to a socket write. This size corresponds to about
-   * twenty requests of 4 KiB.
+   * The batch size, in bytes, at which the queue stops adding frames to one socket write. This size
+   * corresponds to about twenty requests of 4 KiB.
    */
   private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
 
@@ -66,7 +66,10 @@ final class InterlinkSendQueue
    */
   static final Consumer<ByteBuffer> NOTHING = _ -> {};
 
-  /** The content of {@link Kind#DONE} if a buffer is no longer lent. */
+  /**
+   * The content of a {@link Kind#DONE} message that reports a failed transfer. A transfer fails if
+   * the buffer's owner has withdrawn access to the buffer.
+   */
   static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
 
   private final RemoteBufferRegistry buffers;
@@ -78,7 +81,7 @@ final class InterlinkSendQueue
   private final AtomicInteger messages = new AtomicInteger();
 
   /**
-   * The transfers that are waiting for their turn. The queue's monitor also guards the next field.
+   * The transfers that are waiting for their turn. The queue's monitor also guards {@code pieces}.
    */
   @GuardedBy("itself")
   private final Queue<Transfer> transfers = new ArrayDeque<>();
@@ -235,8 +238,8 @@ final class InterlinkSendQueue
   }
 
   /**
-   * A transfer in progress from a buffer that this head has lent to a buffer that the other head
-   * has lent.
+   * A data transfer in progress from one of this head's shared buffers to one of the other head's
+   * shared buffers.
    */
   private final class Transfer implements Parcel {
     private final Kind kind;

@@ -45,8 +45,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
 
   /**
-   * A callback that is called once with the outcome of a transfer that started with {@link
-   * InterlinkRequestResult#WAIT}.
+   * A callback that receives the outcome of a transfer. The callback is called once, for a transfer
+   * whose start returned {@link InterlinkRequestResult#WAIT}.
    */
   @FunctionalInterface
   public interface Completion {
@@ -78,7 +78,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private volatile long lastReceivedPing;
 
   /**
-   * The transfers that this head has started. The map's monitor also guards the next two fields.
+   * The transfers that this head has started. The map's monitor also guards {@code lastId} and
+   * {@code over}.
    */
   @GuardedBy("itself")
   private final Map<Long, PendingTransfer> pending = new LinkedHashMap<>();
@@ -93,7 +94,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * Creates a session on an established transport.
    *
    * @param input the input of the transport, positioned after the handshake
-   * @param agreed a moment before this head reported that it is ready
+   * @param agreed a timestamp taken before this head reported that it was ready
    * @param takesLoaded whether the other head accepts messages with inline data
    */
   InterlinkSession(
@@ -157,7 +158,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Sends a message followed by inline data, whose size {@link #acceptsInline} must have allowed.
+   * Sends a message followed by inline data. The caller must first check the data's size with
+   * {@link #acceptsInline}.
    *
    * @param data the buffer whose remaining bytes are sent; it belongs to the link until completion
    *     is reported or the link is down
@@ -198,8 +200,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Sends the remaining bytes of a buffer to a buffer that the other head has lent, followed by a
-   * message that the other head receives once all data has arrived.
+   * Copies a buffer's remaining bytes into a buffer that the other head has lent, and then sends a
+   * message. The other head receives the message once all data has arrived.
    *
    * @param id the ID of the message; this parameter and the content are as for {@link #send}
    * @return WAIT, or the reason why neither the data nor the message is sent
@@ -303,8 +305,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Returns an upper bound on the age of any action that the other head took after it had {@link
-   * #lastReceivedPing received} the given ping.
+   * Returns an upper bound on the time since the other head {@link #lastReceivedPing received} the
+   * given ping. Any later action of the other head is at most this old.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
@@ -383,9 +385,9 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Starts an operation that a disk may block, together with all other operations that have just
-   * arrived. This method is intended for the thread that calls the listener; on any other thread
-   * the operation starts immediately.
+   * Starts an operation that may block on a disk. The operation is submitted in one batch with all
+   * other operations that have just arrived. Batching applies only on the thread that calls the
+   * listener; on any other thread, the operation starts immediately.
    *
    * @param start adds the operation to a batch, which is submitted afterwards; must not throw
    */

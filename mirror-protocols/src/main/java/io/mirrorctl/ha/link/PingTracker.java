@@ -14,12 +14,15 @@ import java.util.concurrent.TimeUnit;
 final class PingTracker {
   private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-  /** The link is considered down this long after the last answered ping was sent. */
+  /**
+   * The link timeout. The timeout is measured from the send time of the last ping that was
+   * answered.
+   */
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
-   * The number of send times that are kept. No more pings than this can be unanswered, because the
-   * oldest would already have timed out.
+   * The number of ping send times that are kept. The link times out before more than this many
+   * pings can be unanswered.
    */
   private static final int KEPT = 16;
 
@@ -33,9 +36,10 @@ final class PingTracker {
   private long answered;
 
   /**
-   * Creates the history.
+   * Creates the tracker.
    *
-   * @param hello a moment before this head sent its hello, which counts as ping 0 and as answered
+   * @param hello a timestamp taken before this head sent its hello message; the hello counts as
+   *     ping 0, which is treated as answered
    */
   PingTracker(DualClockTimestamp hello) {
     sent[0] = hello;
@@ -71,8 +75,8 @@ final class PingTracker {
   }
 
   /**
-   * Returns an upper bound on the age of any action that the other head took after it had received
-   * the given ping.
+   * Returns an upper bound on the time since the other head received the given ping. Any later
+   * action of the other head is at most this old.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */

@@ -4,7 +4,10 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import java.nio.ByteBuffer;
 
-/** A buffer of this head that the other head can access until the loan ends. */
+/**
+ * A buffer that this head has lent to the other head. The other head can access the buffer until
+ * {@code end} is called.
+ */
 public interface RemoteBufferHandle {
 
   /** The access that the other head has to the buffer. */
@@ -27,8 +30,8 @@ public interface RemoteBufferHandle {
    * bytes.
    *
    * @param buffer the number of the buffer
-   * @param use the number of times that this buffer number had been lent when the loan began; the
-   *     counter prevents a late request from reaching the buffer of a later loan
+   * @param use a counter that increases each time this buffer number is lent; the counter prevents
+   *     a late request from accessing a later buffer with the same number
    */
   record Region(int buffer, int use, int offset, int length) {
     public static final int BYTES = 16;

@@ -75,9 +75,9 @@ final class ClientHandshake {
    * Negotiates up to the transmission phase.
    *
    * @param self this client's identity
-   * @param session the device's session to which this connection belongs
-   * @param owed the nodes that the server must fence before it grants the export to this node, as a
-   *     map from node number to the last incarnation to fence
+   * @param session the session that this connection belongs to
+   * @param owed the nodes that the server must fence before it grants the export to this node. The
+   *     map gives the last incarnation to fence for each node number
    * @throws ProtocolViolation if the server violates the protocol
    * @throws DeviceException if the server refuses, or does not reply before the deadline
    */
@@ -109,11 +109,11 @@ final class ClientHandshake {
   }
 
   /**
-   * Negotiates as a read-only client, for which a disk server keeps no state.
+   * Negotiates as a read-only client. A disk server keeps no state for read-only clients.
    *
-   * @param insists whether to open the export even if the server does not identify its clients
-   * @return the export, or empty if the client disconnected because the server does not identify
-   *     its clients
+   * @param insists whether to open the export even if the server does not track client identities
+   * @return the export, or empty if the client disconnected because the server does not track
+   *     client identities
    */
   Optional<NegotiatedExport> probe(DiskClientIdentity.Single reader, boolean insists)
       throws IOException {
@@ -265,8 +265,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Identifies this node, and returns the server's storage ID, or empty if the server does not
-   * identify its clients.
+   * Sends this node's identity to the server. Returns the server's storage ID, or empty if the
+   * server does not track client identities.
    */
   private Optional<UUID> identify(NodeIdentity node) throws IOException {
     Reply reply = server.ask(NbdProtocolConstants.OPT_IDENTIFY, bytes(List.of(node)));

@@ -24,11 +24,11 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * A group of connections to one server that are opened and closed together.
+ * A group of connections that lead to one server and that the client opens and closes together.
  *
  * <p>The connections end together because the loss of one connection may mean that the server has
- * restarted. After a restart, replies that still arrive on the other connections do not show which
- * data the server has kept.
+ * restarted. Replies may still arrive on the other connections after a restart, but those replies
+ * do not prove that the server has kept the data.
  *
  * <p>Threading: thread-safe.
  */
@@ -148,12 +148,12 @@ final class ClientSession {
   }
 
   /**
-   * Opens a read-only session with {@link ClientHandshake#probe}, to be used only for {@link
-   * #check}.
+   * Opens a read-only session with {@link ClientHandshake#probe}. The caller may use the session
+   * only for {@link #check}.
    *
-   * @param insists whether to open the export even if the server does not identify its clients
-   * @return the session, or empty if none was opened because the server does not identify its
-   *     clients
+   * @param insists whether to open the export even if the server does not track client identities
+   * @return the session, or empty if no session was opened because the server does not track client
+   *     identities
    */
   static Optional<ClientSession> probe(Setup setup, boolean insists, Deadline deadline)
       throws IOException {
@@ -181,7 +181,7 @@ final class ClientSession {
     }
   }
 
-  /** Signals that the export has changed so that the device can no longer use it. */
+  /** Signals that the device can no longer use the export because the export has changed. */
   static final class IncompatibleException extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -283,8 +283,8 @@ final class ClientSession {
   }
 
   /**
-   * Returns the ID by which other nodes refer to this session once it is lost, or empty if the
-   * server cannot identify sessions.
+   * Returns the ID that other nodes use for this session if this node loses the session. Returns
+   * empty if the server cannot identify sessions.
    */
   Optional<LostSession> asLost() {
     return id.filter(_ -> export.toleratesResets())

@@ -58,8 +58,9 @@ final class ClientSocket implements Closeable {
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
   /**
-   * The timeout of one connection attempt. The kernel retries an unresponsive host after 1, 3 and 7
-   * seconds, so a new attempt reaches a recovered host sooner.
+   * The timeout of one connection attempt. Within one attempt, the kernel retries an unresponsive
+   * host after 1, 3 and 7 seconds. Starting a new attempt reaches a recovered host sooner than
+   * waiting for the kernel's retries.
    */
   private static final Duration ATTEMPT_TIMEOUT = Duration.ofSeconds(2);
 
@@ -404,8 +405,8 @@ final class ClientSocket implements Closeable {
   // ---- closing -----------------------------------------------------------------------------
 
   /**
-   * Closes the socket immediately and discards unsent data, so that as little of that data as
-   * possible reaches the server.
+   * Closes the socket immediately. Discards unsent data, so that the server receives as little of
+   * it as possible.
    */
   void abort() {
     try {

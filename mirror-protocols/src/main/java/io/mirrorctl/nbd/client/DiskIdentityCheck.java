@@ -8,8 +8,8 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A check of the identity of a server's disk, which runs before this device sends the disk any
- * request. After a restart, a different disk may be served at the same address.
+ * A check that a server still serves the expected disk. The check runs before the device sends any
+ * request to the disk. A restarted server may serve a different disk at the same address.
  *
  * <p>Threading: thread-safe.
  */
@@ -58,9 +58,10 @@ final class DiskIdentityCheck {
   }
 
   /**
-   * Checks the disk through a session that is about to be used and has not yet sent a request.
+   * Checks the disk's identity through a new session, before the session sends its first request.
    *
-   * @throws IOException if the session must not be used, in which case it has been aborted
+   * @throws IOException if the session must not be used; this method aborts the session before
+   *     throwing
    */
   void check(ClientSession session, Deadline deadline) throws IOException {
     Admission by = admission;

@@ -17,9 +17,9 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The administrative calls that a node makes to a disk server. These calls fence dead nodes, and
- * terminate the sessions of nodes that have lost their connection to the server. Each call uses its
- * own connection. The whole cluster may be waiting for a call to complete.
+ * A client for the administrative calls that a node makes to a disk server. A call either fences
+ * dead nodes or terminates the session of a node that has lost its connection to the server. Each
+ * call uses its own connection. The whole cluster may be waiting for a call to complete.
  *
  * <p>Threading: thread-safe.
  */

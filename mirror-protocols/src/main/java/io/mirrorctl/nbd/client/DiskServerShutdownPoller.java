@@ -30,8 +30,9 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The link's reconnect count when the server last rejected shutdown polling as unsupported.
-   * Upgrading the server causes a reconnect, after which polling is tried again.
+   * The value that the link's reconnect counter had when the server last replied that it does not
+   * support shutdown polling. A server upgrade causes a reconnect, and the poller tries again after
+   * each reconnect.
    */
   private long unsupportedAt = -1;
 

@@ -5,18 +5,20 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Rounds extents to whole blocks, for servers that report extents at a finer granularity than the
- * device's block size.
+ * A helper that rounds extents to whole blocks. Some servers report extents at a finer granularity
+ * than the device's block size.
  *
- * <p>A block that spans several extents is a hole, or zero, only if all of those extents are.
+ * <p>A block that spans several extents counts as a hole only if all of those extents are holes. A
+ * block counts as zero only if all of its extents are zero.
  */
 final class ExtentBlockAligner {
   private final int block;
   private final List<Extent> rounded = new ArrayList<>();
 
   /**
-   * The number of bytes collected so far for the current partial block. {@code pendingHole} and
-   * {@code pendingZero} are true only if they apply to all of these bytes.
+   * The number of bytes collected so far for the current partial block. {@code pendingHole} is true
+   * only if all collected bytes are in holes, and {@code pendingZero} is true only if all collected
+   * bytes are zero.
    */
   private int pending;
 
@@ -28,8 +30,9 @@ final class ExtentBlockAligner {
   }
 
   /**
-   * Returns the extents rounded to whole blocks. A partially covered last block is omitted, unless
-   * it is the only block, in which case it is reported as data.
+   * Returns the extents rounded to whole blocks. If the extents cover only part of the last block,
+   * the result omits that block. If the extents cover less than one block in total, the result is
+   * one block of data.
    */
   static List<Extent> toBlocks(List<Extent> extents, int block) {
     var rounding = new ExtentBlockAligner(block);

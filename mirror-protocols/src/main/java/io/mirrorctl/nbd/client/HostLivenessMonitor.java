@@ -14,9 +14,9 @@ final class HostLivenessMonitor {
   private static final long PROBE_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The number of retransmissions after which the host counts as dead. The kernel first retransmits
-   * after at least 0.2 s and doubles the interval each time, so reaching this number takes about
-   * 1.5 seconds.
+   * The number of TCP retransmissions after which the host counts as dead. The kernel waits at
+   * least 0.2 s before the first retransmission and doubles the interval each time, so the
+   * retransmissions take about 1.5 seconds in total.
    */
   private static final int MAX_RETRANSMISSIONS = 3;
 
@@ -28,10 +28,11 @@ final class HostLivenessMonitor {
   }
 
   /**
-   * Returns whether the host has left data unacknowledged for too long. If the host dies after
-   * acknowledging all data, the kernel closes the connection instead.
+   * Returns whether the server's host has taken too long to acknowledge TCP data. This method does
+   * not detect a host that dies after acknowledging all data; the kernel detects that failure and
+   * closes the connection.
    *
-   * @param silentNanos how long the server has been silent while a reply is outstanding
+   * @param silentNanos how long the client has waited for a reply without receiving any data
    */
   boolean isUnreachable(long silentNanos) {
     boolean asks = silentNanos >= PROBE_DELAY_NANOS;

@@ -11,15 +11,19 @@ import java.util.concurrent.TimeUnit;
  */
 final class InDoubtWrites {
   /**
-   * How long a server must be responsive again before requests sent over a broken connection count
-   * as executed or dropped. A stalled server reads such requests as soon as it resumes.
+   * The settling time for requests that were sent over a connection that later broke. Once the
+   * server has been responsive again for the settling time, the client assumes that the server has
+   * executed or dropped the requests. A stalled server reads the old requests as soon as the stall
+   * ends.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final Ticker ticker;
   private boolean exists;
 
-  /** The time since which the server has been responsive, or empty while it is not. */
+  /**
+   * The time at which the server last became responsive, or empty if the server is unresponsive.
+   */
   private OptionalLong responsiveSince = OptionalLong.empty();
 
   InDoubtWrites(Ticker ticker) {
@@ -44,8 +48,8 @@ final class InDoubtWrites {
   /**
    * Returns whether the server may still execute writes from a broken connection.
    *
-   * @param closed whether the device is closed. For a closed device, the caller has its own
-   *     connection to the server, so the server counts as responsive from now on
+   * @param closed whether the device is closed. If the device is closed, the server counts as
+   *     responsive from now on, because the caller has its own connection to the server
    */
   boolean exists(boolean closed) {
     if (exists && closed && responsiveSince.isEmpty()) {

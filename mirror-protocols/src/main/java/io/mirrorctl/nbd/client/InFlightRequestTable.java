@@ -9,9 +9,9 @@ import java.util.stream.IntStream;
 /**
  * The table of requests that are waiting for a reply on one connection, indexed by cookie.
  *
- * <p>The number of requests and their total payload are limited, so that a request's timeout is not
- * used up by a long queue ahead of it. A cookie combines a slot number and a counter, so the cookie
- * of a completed request cannot be mistaken for a later request in the same slot.
+ * <p>The table limits the number of requests and their total payload, so that a request does not
+ * time out behind a long queue. A cookie combines a slot number and a counter, so a later request
+ * in the same slot has a different cookie.
  *
  * <p>Threading: not thread-safe.
  */

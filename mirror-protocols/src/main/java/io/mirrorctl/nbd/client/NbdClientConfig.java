@@ -11,22 +11,25 @@ import java.util.Optional;
  * The connection settings of an {@link NbdDevice}.
  *
  * @param tls the certificates for {@code nbds} URIs; ignored for other URIs
- * @param connectTimeout the time limit for one attempt, including name resolution, connecting, TLS
- *     and negotiation
- * @param requestTimeout the time limit from sending a request to the end of its reply; a server
- *     that takes longer is treated as lost, because its further behavior is unknown
- * @param retryLimit how long requests wait for a new connection after a connection is lost, before
- *     they fail; zero makes them fail immediately. If an unresponsive host is detected early, the
- *     remainder of the request timeout is added
+ * @param connectTimeout the time limit for one connection attempt, including name resolution,
+ *     connecting, TLS and negotiation
+ * @param requestTimeout the time limit from sending a request to the end of its reply. The client
+ *     treats a slower server as lost, because the client cannot predict what that server will do
+ * @param retryLimit how long requests wait for a lost connection to be re-established. Requests
+ *     fail when the limit expires, or immediately if the limit is zero. If the client detects an
+ *     unresponsive host before the request timeout expires, the client adds the rest of that
+ *     timeout to the limit
  * @param readOnly whether the client rejects writes, so that a read-only export is sufficient
- * @param connections the maximum number of connections; more than one is used only if the server
- *     advertises that a flush on one connection covers all of them (CAN_MULTI_CONN)
- * @param node this client's identity as a cluster node, if it shares the device with other nodes.
- *     Because other nodes may have written too, every broken connection is then reported as a
- *     possible loss of writes, unless the server is known to have lost nothing
- * @param user the human-readable name that a client other than a node sends to disk servers, which
- *     then keep other clients from writing; if empty, the client does not identify itself, like any
- *     ordinary NBD client
+ * @param connections the maximum number of connections. The client uses several connections only if
+ *     the server advertises CAN_MULTI_CONN, which means that a flush on one connection covers all
+ *     connections
+ * @param node this client's identity as a cluster node, if the client shares the device with other
+ *     nodes. Other nodes may also have written to a shared device. A node therefore reports every
+ *     broken connection as a possible loss of writes, unless the node knows that the server has
+ *     lost nothing
+ * @param user the human-readable name of a client that is not a cluster node. A disk server that
+ *     receives the name prevents other clients from writing. If the name is empty, the client is
+ *     anonymous, like any ordinary NBD client
  */
 public record NbdClientConfig(
     NbdClientTls tls,
@@ -117,8 +120,8 @@ public record NbdClientConfig(
   }
 
   /**
-   * Returns a copy for a client that identifies itself by name, and that has exclusive access to
-   * the disk if it writes.
+   * Returns a copy of these settings for a client that identifies itself by name. A named client
+   * that writes has exclusive access to the disk.
    */
   public NbdClientConfig as(String newUser) {
     return new NbdClientConfig(

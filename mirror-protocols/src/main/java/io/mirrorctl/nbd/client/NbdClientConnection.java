@@ -24,14 +24,15 @@ import java.util.function.Consumer;
 /**
  * A negotiated NBD connection that carries many concurrent requests.
  *
- * <p>Threading: a request is sent by the thread that submits it. If another thread is already
- * sending, that thread sends the request too. Replies are read by the thread that calls {@link
- * #run}. A single request therefore costs one hand-off between threads, and concurrent requests
- * share system calls. The socket never blocks; the reader thread sends any data that the socket
- * does not accept immediately.
+ * <p>Threading: the thread that submits a request normally also sends the request. If another
+ * thread is already sending, the sending thread also sends the new request. The reader thread,
+ * which is the thread that calls {@link #run}, reads the replies. A single request therefore costs
+ * one hand-off between threads, and concurrent requests share system calls. The socket never
+ * blocks; the reader thread sends any data that the socket does not accept immediately.
  *
- * <p>Locks: {@code sendLock} is held while writing to the socket, and is acquired before the lock
- * of {@link PendingRequestTracker}. Neither lock is held across a blocking operation.
+ * <p>Locks: a thread holds {@code sendLock} when it writes to the socket. A thread acquires {@code
+ * sendLock} before the lock of {@link PendingRequestTracker}. Neither lock is held across a
+ * blocking operation.
  *
  * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
  * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
@@ -41,12 +42,14 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The number of send rounds after which a submitting thread leaves the rest to the reader thread.
+   * The maximum number of send rounds on a thread that submits a request. The reader thread sends
+   * any remaining data.
    */
   private static final int CALLER_ROUNDS = 16;
 
   /**
-   * The number of read or send rounds after which the reader thread attends to its other duties.
+   * The maximum number of consecutive reads or sends on the reader thread. The limit lets the
+   * reader thread do its other work, such as checking timeouts.
    */
   private static final int READER_ROUNDS = 64;
 
@@ -63,8 +66,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private final ReentrantLock sendLock = new ReentrantLock();
 
   /**
-   * The outgoing request stream. Guarded by {@code sendLock}, except for querying which request is
-   * being sent.
+   * The outgoing request stream. Guarded by {@code sendLock}, but a thread may call {@code
+   * sending()} without the lock.
    */
   private final RequestBatchWriter stream = new RequestBatchWriter();
 
@@ -90,7 +93,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** Whether any data has arrived since the last timeout check. */
   private boolean receivedSinceCheck;
 
-  /** The time of the last timeout check at which new data had arrived. */
+  /** The time of the most recent timeout check that found new data from the server. */
   private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */
@@ -143,11 +146,11 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Like {@link #submit(NbdRequest)}, but sends the request together with the others in the batch
-   * when the batch is submitted.
+   * Submits a request like {@link #submit(NbdRequest)}, but as part of a batch. The connection
+   * sends all requests of a batch together when the caller submits the batch.
    *
-   * @param otherwise receives the request if this connection has ended by the time the batch is
-   *     submitted
+   * @param otherwise the callback that receives the request if this connection ends before the
+   *     batch is submitted
    */
   boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
     if (!requests.announce()) {
@@ -221,8 +224,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Returns the remainder of the request timeout, if the connection ended while the server's host
-   * was unresponsive.
+   * Returns how much of the request timeout was left when the connection ended. The value applies
+   * only if the server's host was unresponsive at that time.
    */
   Duration timeLeft() {
     return timeLeft;
@@ -324,7 +327,10 @@ final class NbdClientConnection implements ReplyReader.Requests {
     }
   }
 
-  /** Returns how long to wait for the socket in milliseconds, or zero to wait until it is ready. */
+  /**
+   * Returns how many milliseconds to wait for the socket to become ready. Zero means that the wait
+   * has no time limit.
+   */
   private long selectTimeoutMillis(boolean quiet) {
     return quiet && requests.readerMaySleep() ? 0 : tickMillis();
   }
@@ -387,8 +393,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Rejects a reply to a request that is still being sent, because the caller may reuse the buffer
-   * as soon as the request completes.
+   * Rejects a reply that arrives before its request has been sent completely. Accepting the reply
+   * would complete the request, and the caller could then reuse a buffer that is still being sent.
    */
   private void checkFullySent(NbdRequest request) throws ProtocolViolation {
     if (stream.sending() != request) {

@@ -36,24 +36,24 @@ import org.jspecify.annotations.Nullable;
 /**
  * A block device backed by an export of an NBD server.
  *
- * <p>A lost connection is re-established in the background. Within the retry limit of {@link
- * NbdClientConfig} this is transparent, because requests in flight are resent. Resending is safe
- * only if overlapping writes are never in flight concurrently, which the caller must ensure. It
- * also requires that the server never executes a request from a replaced connection after requests
- * from the new connection. The mirrorctl server guarantees this by delaying the new connection;
- * other servers make no such guarantee.
+ * <p>The device re-establishes a lost connection in the background and resends the requests that
+ * were in flight. Callers see no error if the device reconnects within the retry limit of {@link
+ * NbdClientConfig}. Resending is safe only under two conditions. First, the caller must never have
+ * overlapping writes in flight concurrently. Second, the server must never execute a request from
+ * the old connection after a request from the new connection. The mirrorctl server guarantees this
+ * order by delaying the new connection; other servers make no such guarantee.
  *
- * <p>When the retry limit expires, waiting requests fail with {@link IoFailure#GONE}, or with
- * {@link IoFailure#TIMEOUT} if the server is reachable but does not reply, and later requests fail
- * immediately. The device keeps trying to reconnect, and serves requests again once it succeeds. It
- * rejects an export that returns with a different size, or without a feature that this device has
- * advertised.
+ * <p>When the retry limit expires, the waiting requests fail, and later requests fail immediately.
+ * The waiting requests fail with {@link IoFailure#TIMEOUT} if the server is reachable but does not
+ * reply, and otherwise with {@link IoFailure#GONE}. The device keeps trying to reconnect, and
+ * serves requests again once it is connected. On reconnecting, the device rejects the export if the
+ * size has changed, or if the export lacks a feature that the device has advertised.
  *
  * <p>The minimum request size is one sector of 512 bytes, or the minimum that the server requires.
  * A partial block at the end of an export is not used.
  *
- * <p>Discards and writes of zeroes may have any length. Long requests are split into parts, and an
- * error may leave only some of the parts done.
+ * <p>Discard and write-zeroes requests may have any length. The device splits a long request into
+ * parts, so a failed request may have been executed in part.
  */
 public final class NbdDevice
     implements DiskServerHealthSource, VolatileCacheDevice, FenceableDevice {
@@ -80,12 +80,15 @@ public final class NbdDevice
   private final AtomicReference<@Nullable DiskServerShutdownPoller> poller =
       new AtomicReference<>();
 
-  /** Present if this client is a node and its server identifies nodes. */
+  /**
+   * The client for administrative requests to the disk server. Present only if this device belongs
+   * to a cluster node and the server supports fencing.
+   */
   private final Optional<DiskServerAdminClient> calls;
 
   /**
-   * The features as currently known. A feature is withdrawn if the server turns out to implement it
-   * slowly.
+   * The features that this device currently advertises. The device withdraws a feature if the
+   * server's implementation turns out to be slow.
    */
   private volatile Set<DeviceFeature> features;
 
@@ -118,17 +121,18 @@ public final class NbdDevice
   }
 
   /**
-   * Attaches an array of a node, excluding all other clients that connect with this method. The
-   * node admits the client only after all requests from the client's earlier connections have
-   * finished on every node of the cluster. The node refuses the client if another client has been
-   * admitted in the meantime.
+   * Attaches to an array that a node serves. The attachment excludes all other clients that connect
+   * with this method. Before the node admits the client, the node waits until the client's requests
+   * from earlier connections have finished on every node of the cluster. The node refuses the
+   * client if another client has been admitted in the meantime.
    *
    * @param client the client's identity, which is the same on all of its connections
    * @param returns whether the client has written data through earlier connections and relies on
    *     that data
    * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
    *     {@link IoFailure#BUSY} if another client has attached the array, or {@link
-   *     IoFailure#NOT_SUPPORTED} if the node's release does not guarantee exclusive attachment
+   *     IoFailure#NOT_SUPPORTED} if the node's mirrorctl version does not guarantee exclusive
+   *     attachment
    */
   public static NbdDevice attach(
       NbdUri uri,
@@ -158,8 +162,8 @@ public final class NbdDevice
   }
 
   /**
-   * Returns the human-readable description of the export that the server sent when this device was
-   * opened, or an empty string.
+   * Returns the export's human-readable description, or an empty string if there is none. The
+   * server sent the description when this device was opened.
    */
   public String description() {
     return export.description();
@@ -431,7 +435,10 @@ public final class NbdDevice
 
   // ---- request helpers ---------------------------------------------------------------------
 
-  /** Performs the checks of {@link #run} for requests that have nothing to send. */
+  /**
+   * Checks that the device is open and that the thread is not interrupted. Operations that send
+   * nothing to the server call this method instead of {@link #run}.
+   */
   private void checkOpen() throws IOException {
     link.checkOpen(name);
     checkNotInterrupted();

@@ -24,7 +24,10 @@ public final class NbdExportInfoQuery {
     }
   }
 
-  /** Adds the address of the export to the reason why a connection attempt failed. */
+  /**
+   * Wraps the cause of a failed connection attempt in an exception whose message includes the
+   * export's address.
+   */
   static DeviceException connectFailure(NbdUri uri, IOException cause) {
     IoFailure kind = cause instanceof DeviceException known ? known.failure() : IoFailure.GONE;
     return new DeviceException(kind, uri + ": " + ServerOutageState.describe(cause), cause);

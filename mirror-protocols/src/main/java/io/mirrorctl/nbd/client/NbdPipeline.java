@@ -23,8 +23,9 @@ import java.util.Queue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connection to an attached array that is driven by its owner's event loop. Unlike {@link
- * NbdDevice}, it has no thread and never reconnects. After an exception it can only be closed.
+ * A connection to an attached array. The owner drives the connection from an event loop. Unlike
+ * {@link NbdDevice}, this class has no thread and never reconnects. After a method has thrown an
+ * exception, the owner may only close the connection.
  *
  * <p>Threading: one thread at a time.
  */
@@ -32,8 +33,8 @@ public final class NbdPipeline implements Closeable {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The size of a socket read after a large payload. The next payload is probably large too, and a
-   * short read lets most of it bypass the receive buffer.
+   * The number of bytes to read from the socket after a large payload. The next payload is probably
+   * large too, and a short read lets most of that payload bypass the receive buffer.
    */
   private static final int SHORT_READ_BYTES = 8 << 10;
 

@@ -20,10 +20,11 @@ import org.jspecify.annotations.Nullable;
  * A single NBD request, from its creation to its completion. The request may be resent over several
  * connections.
  *
- * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link
- * Transfer} that is notified of its completion. Until completion, the request belongs to the
- * connection to which it was submitted, or to the {@link ReconnectingServerLink} while there is no
- * connection. The caller's buffer is used directly, and is never accessed after completion.
+ * <p>Threading: the calling thread creates the request. The caller either waits for completion or
+ * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the
+ * request owns the request until completion. When there is no connection, the {@link
+ * ReconnectingServerLink} owns the request. The request uses the caller's buffer directly, and
+ * never accesses the buffer after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */
@@ -57,8 +58,8 @@ final class NbdRequest {
   private final Thread caller = Thread.currentThread();
 
   /**
-   * The lease check that runs before the request is sent, if the caller waits for the request and
-   * is bound by a lease.
+   * The check of the node's lease, which runs before the request is sent. The check applies only to
+   * a blocking request whose caller needs a valid lease.
    */
   private final Optional<LeaseCheckedWrite> change = LeaseCheckedWrite.current();
 
@@ -109,7 +110,10 @@ final class NbdRequest {
     this.device = device;
   }
 
-  /** Creates the request for a transfer, which is notified of its completion. */
+  /**
+   * Creates the request for an asynchronous transfer. The request notifies the transfer on
+   * completion.
+   */
   static NbdRequest of(
       Transfer transfer, long offset, ByteBuffer buffer, NegotiatedExport export, String device) {
     boolean fua = transfer.isDurable() && export.has(NbdProtocolConstants.FLAG_SEND_FUA);
@@ -197,7 +201,8 @@ final class NbdRequest {
   /**
    * Records that the request is about to be sent with {@link #putHeader}.
    *
-   * @param mark the value that {@link UnflushedWrites#beforeFlush} has just returned
+   * @param mark the number of writes acknowledged so far, as just returned by {@link
+   *     UnflushedWrites#beforeFlush}
    */
   void aboutToBeSent(long mark) {
     sent = true;
@@ -308,7 +313,8 @@ final class NbdRequest {
   /**
    * Processes the end of a reply.
    *
-   * @return true if the request is complete, or false if it must be sent once more, as a flush
+   * @return true if the request is complete, or false if the request still needs a flush and must
+   *     be sent again as a flush command
    */
   boolean answered(UnflushedWrites unflushed) {
     if (refused()) {
@@ -365,8 +371,8 @@ final class NbdRequest {
   // ---- completion --------------------------------------------------------------------------
 
   /**
-   * Completes a request that will never be sent, because its permission to start expired while it
-   * was queued.
+   * Completes a queued request without sending it. Called when the request is no longer allowed to
+   * start, for example because the node's lease has expired.
    */
   void withdrawn() {
     if (transfer != null) {
@@ -418,8 +424,9 @@ final class NbdRequest {
   /**
    * Waits for completion even if the thread is interrupted, and preserves the interrupt status.
    *
-   * @param withdraw called when the thread is interrupted; returns whether the request was
-   *     withdrawn because no server has seen it
+   * @param withdraw a callback that tries to withdraw the request when the thread is interrupted.
+   *     The callback returns true on success, which is possible only if no server has seen the
+   *     request
    * @param name the device name, for messages
    */
   void await(Predicate<NbdRequest> withdraw, String name)

@@ -19,16 +19,17 @@ import java.util.UUID;
  *
  * @param sizeBytes the size that the server reports
  * @param flags the transmission flags, {@code NbdProtocolConstants.FLAG_*}
- * @param blockSizes the request size limits that this client observes. The minimum is at least 512
- *     bytes, because mirrorctl does not use smaller units. The maximum is at most the payload size
- *     that every NBD server accepts.
+ * @param blockSizes the request size limits that this client obeys. The minimum is at least 512
+ *     bytes, because mirrorctl does not use smaller units. The maximum request size never exceeds
+ *     the payload size that every NBD server accepts.
  * @param structuredReplies whether replies arrive in chunks
- * @param allocationContext the ID of {@code base:allocation}, if extents can be queried
+ * @param allocationContext the ID of the {@code base:allocation} metadata context, if extents can
+ *     be queried
  * @param description the server's human-readable description; empty if there is none
- * @param storage the storage ID, if the server identifies its clients; the ID stays the same as
- *     long as the server has lost no data
+ * @param storage the server's storage ID, which stays the same as long as the server has lost no
+ *     data. Only a server that identifies its clients reports a storage ID
  * @param endsSessions whether the server terminates this client's abandoned {@linkplain SessionId
- *     sessions} before it admits the next session
+ *     sessions} before admitting a new session
  */
 record NegotiatedExport(
     long sizeBytes,
@@ -48,17 +49,18 @@ record NegotiatedExport(
       new BlockSizes(SectorRange.SECTOR_BYTES, 4096, NbdProtocolConstants.DEFAULT_MAX_PAYLOAD);
 
   /**
-   * Returns whether the client can safely reset a connection. A reset is safe if the server gives
-   * two guarantees: it never executes the original of a request that has been resent, and it
-   * reports in the next session whether unflushed writes may have been lost.
+   * Returns whether the client can safely reset a connection. A reset is safe only if the server
+   * gives two guarantees. First, the server never executes the original request after the client
+   * has resent that request. Second, the server reports in the next session whether unflushed
+   * writes may have been lost.
    */
   boolean toleratesResets() {
     return endsSessions && storage.isPresent();
   }
 
   /**
-   * Returns the block sizes that the client observes, given the unsigned values that the server
-   * states.
+   * Converts the server's block sizes, which are unsigned values, to the limits that the client
+   * obeys.
    *
    * @throws ProtocolViolation if the values are invalid
    */
@@ -202,7 +204,7 @@ record NegotiatedExport(
     return Optional.empty();
   }
 
-  /** The flags on which a client relies once the server has advertised them. */
+  /** The transmission flags that the client relies on if the server has advertised them. */
   private enum Capability {
     FLUSH(NbdProtocolConstants.FLAG_SEND_FLUSH, "flush"),
     FUA(NbdProtocolConstants.FLAG_SEND_FUA, "durable writes (FUA)"),

@@ -44,8 +44,8 @@ final class PendingRequestTracker {
   private boolean ended;
 
   /**
-   * Whether the reader thread is waiting indefinitely, and must be woken to enforce the timeout of
-   * a new request.
+   * Whether the reader thread is waiting without a time limit. A new request must wake a waiting
+   * reader thread, so that the thread can enforce the request's timeout.
    */
   @GuardedBy("lock")
   private boolean readerSleeping;
@@ -126,11 +126,12 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Moves the next request from the send queue to the requests in flight, and returns it. Returns
-   * null if the queue is empty or the in-flight limit has been reached. The caller must call {@link
-   * #completeForbidden} afterwards.
+   * Removes the next request from the send queue, marks the request as in flight, and returns it.
+   * Returns null if the queue is empty or the in-flight limit has been reached. The caller must
+   * call {@link #completeForbidden} afterwards.
    *
-   * @param stream notified of the request before any reply can be matched to it
+   * @param stream the writer that sends the request. The writer is notified before any reply can be
+   *     matched to the request
    */
   RequestBatchWriter.Outgoing next(RequestBatchWriter stream, UnflushedWrites unflushed) {
     lock.lock();
@@ -186,8 +187,8 @@ final class PendingRequestTracker {
   /**
    * Records that a request has been answered.
    *
-   * @param over false if the request must be sent once more; it then goes to the head of the queue,
-   *     because it has already waited
+   * @param over whether the request is complete. An incomplete request must be sent once more, and
+   *     goes to the head of the queue because it has already waited
    */
   void answered(long cookie, NbdRequest request, boolean over) {
     lock.lock();
@@ -224,7 +225,7 @@ final class PendingRequestTracker {
     }
   }
 
-  /** Returns whether the idle reader thread may wait indefinitely until it is woken. */
+  /** Returns whether the idle reader thread may sleep without a time limit. */
   boolean readerMaySleep() {
     lock.lock();
     try {
@@ -255,7 +256,7 @@ final class PendingRequestTracker {
     }
   }
 
-  /** Stops accepting new requests, and stops releasing queued requests for sending. */
+  /** Stops accepting new requests, and prevents queued requests from being sent. */
   void end() {
     lock.lock();
     try {

@@ -14,7 +14,9 @@ import java.util.random.RandomGenerator;
 final class ReconnectDelay {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(20), Duration.ofSeconds(2));
 
-  /** The time that a connection must last so that its end does not count as a failure. */
+  /**
+   * The minimum lifetime of a stable connection. A connection that ends sooner counts as a failure.
+   */
   private static final Duration STABLE_CONNECTION_TIME = Duration.ofSeconds(1);
 
   private final RandomGenerator random;
@@ -25,8 +27,8 @@ final class ReconnectDelay {
   }
 
   /**
-   * Records that a connection has ended. A short-lived connection counts as a failure, so that a
-   * server that drops every connection immediately is not flooded with attempts.
+   * Records that a connection has ended. A short-lived connection counts as a failure. This rule
+   * keeps the client from flooding a server that drops every connection immediately.
    *
    * @param ofUse whether the server replied to any request
    */

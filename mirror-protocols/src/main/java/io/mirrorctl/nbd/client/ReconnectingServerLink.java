@@ -18,24 +18,25 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between an NBD device and its server. The link maintains a session, reconnects when the
- * session is lost, and decides whether the requests in flight are resent or fail.
+ * The link between an NBD device and its server. The link maintains a session and reconnects when
+ * the session is lost. The link also decides whether to resend or fail the requests that were in
+ * flight.
  *
- * <p>If a session is lost while acknowledged writes are still unflushed, the server may have lost
- * those writes. After such a possible data loss, every request fails with {@link
+ * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost
+ * those writes. After a possible data loss, every request fails with {@link
  * IoFailure#VOLATILE_LOSS} until {@link #acknowledgeLoss} is called. On a shared device, every lost
  * session counts as a possible data loss, because other nodes have written too. Some servers, such
  * as the mirrorctl disk server, report a storage ID; an unchanged ID proves that no data was lost.
- * If no writes can have been lost, requests wait for the next session and are resent, which is safe
+ * If data loss is ruled out, requests wait for the next session and are resent. Resending is safe
  * for every request type. When the retry limit expires, the waiting requests fail and new requests
  * fail immediately, but the link keeps trying to reconnect.
  *
- * <p>A new session accepts requests only after the identity of its disk has been {@linkplain
- * DiskIdentityCheck checked}. An outage ends only when that check has passed.
+ * <p>The link {@linkplain DiskIdentityCheck checks the disk's identity} before a new session
+ * accepts requests. An outage lasts until the identity check has passed.
  *
- * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper,
- * waits for a session to end and opens the next session. The monitor guards all state. The monitor
- * is not held across blocking operations or while calling into sessions.
+ * <p>Threading: any thread may call {@link #submit} and the accessors. A background thread, called
+ * the keeper, waits for a session to end and opens the next session. This object's monitor guards
+ * all state. No thread holds the monitor during a blocking operation or a call to a session.
  */
 final class ReconnectingServerLink {
   private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
@@ -70,7 +71,7 @@ final class ReconnectingServerLink {
 
   private final DiskIdentityCheck disk;
 
-  /** The session that accepts requests; null while there is no session or it must not be used. */
+  /** The session that accepts requests, or null if there is no usable session. */
   private volatile ClientSession open;
 
   /** The current session, whether or not it may be used; null between sessions. */
@@ -82,8 +83,8 @@ final class ReconnectingServerLink {
   private Optional<LostSession> latest;
 
   /**
-   * The requests that are waiting for a session. The monitor guards them, but is never held while
-   * their failures are reported.
+   * The requests that are waiting for a session. This object's monitor guards the queue, but a
+   * thread never holds the monitor when it reports failed requests.
    */
   private final ReconnectWaitQueue parked = new ReconnectWaitQueue();
 
@@ -94,7 +95,10 @@ final class ReconnectingServerLink {
   @GuardedBy("this")
   private Failure loss;
 
-  /** The storage ID of the last session's server, if that server reports one. */
+  /**
+   * The storage ID that the server reported in the last session, or empty if the server reported
+   * none.
+   */
   @GuardedBy("this")
   private Optional<UUID> storage;
 
@@ -114,7 +118,10 @@ final class ReconnectingServerLink {
   @GuardedBy("this")
   private Failure closed = CLOSED;
 
-  /** The keeper thread while it is trying to connect and may be interrupted; otherwise null. */
+  /**
+   * The background thread that reconnects to the server. The field is set only during a connection
+   * attempt, when the thread may be interrupted, and is null otherwise.
+   */
   @GuardedBy("this")
   private Thread connecting;
 
@@ -246,8 +253,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails all requests permanently, and returns true. Does nothing and returns false if a session
-   * newer than {@code cut} may have resent the requests.
+   * Fails all requests permanently, and returns true. Does nothing and returns false if a newer
+   * session may have resent the requests of the lost session {@code cut}.
    */
   boolean abandon(LostSession cut) {
     synchronized (this) {
@@ -265,7 +272,10 @@ final class ReconnectingServerLink {
     return disk;
   }
 
-  /** Returns the storage ID of the last session's server, which is known to be the right server. */
+  /**
+   * Returns the storage ID that the server reported in the last session. The server of that session
+   * is known to be the correct server.
+   */
   Optional<UUID> storage() {
     synchronized (this) {
       return storage;
@@ -295,9 +305,10 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Closes the link. Requests that were submitted to the session are allowed to complete, and the
-   * others fail. The method then disconnects, and returns once all threads have ended. An interrupt
-   * stops the wait for the server.
+   * Closes the link. Requests that were already submitted to the session may complete, and all
+   * other requests fail. The method disconnects after the submitted requests have completed, and
+   * returns once all threads have ended. If the calling thread is interrupted, the method stops
+   * waiting for the server.
    *
    * @param goodbye the cookie to send with the disconnect request
    */
@@ -377,8 +388,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Decides whether the requests of an ended session are resent or fail. Returns false if the link
-   * is closing.
+   * Decides whether to resend or fail the requests of a session that has ended. Returns false if
+   * the link is closing.
    */
   private synchronized boolean handleSessionEnd(ClientSession ended, boolean first) {
     session = null;
@@ -434,8 +445,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Waits before a connection attempt, and fails waiting requests when the retry limit expires.
-   * Returns false if the link is closing.
+   * Waits before a connection attempt. If the retry limit expires during the wait, this method
+   * fails the queued requests. Returns false if the link is closing.
    */
   private boolean pause(long nanos) {
     long until = env.ticker().read() + nanos;
@@ -531,7 +542,10 @@ final class ReconnectingServerLink {
     return true;
   }
 
-  /** Fails the waiting requests if the retry limit has just expired, and returns whether it has. */
+  /**
+   * Fails the queued requests if the retry limit has just expired. Returns true if the limit has
+   * just expired.
+   */
   @GuardedBy("this")
   private boolean failIfRetryLimitExpired() {
     boolean late = outage.expireIfDue();
@@ -549,8 +563,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Lets requests through to the session, unless there is no session, the link is closing, or a
-   * possible data loss has not been acknowledged.
+   * Allows the current session to accept requests, if there is a session. The session accepts no
+   * requests if the link is closing or a possible data loss has not been acknowledged.
    */
   @GuardedBy("this")
   private void admit() {

@@ -14,8 +14,8 @@ import java.nio.ByteBuffer;
  * A parser that decodes a server's stream of replies and validates every field.
  *
  * <p>Input may arrive in pieces of any size. Completed replies are reported to {@link Requests}.
- * Every length from the wire is checked against the request before it is used, and none determines
- * the size of an allocation. After an exception the stream is unusable.
+ * The parser checks every length field against the request before using the length. The parser
+ * never allocates memory based on a length field. After an exception the stream is unusable.
  *
  * <p>Threading: confined to one thread.
  */
@@ -27,8 +27,8 @@ final class ReplyReader {
   private static final int MAX_ERROR_CHUNK = NbdProtocolConstants.MAX_STRING + 14;
 
   /**
-   * The size of a block status chunk with the maximum number of extents that the protocol
-   * recommends.
+   * The maximum size of a block status chunk. The size follows from the maximum number of extents
+   * that the protocol recommends.
    */
   private static final int MAX_STATUS_CHUNK = 4 + 8 * (1 << 20);
 
@@ -87,8 +87,8 @@ final class ReplyReader {
   }
 
   /**
-   * Returns the buffer into which the socket can read directly, if a large amount of read data
-   * comes next. Returns null if the next bytes must go through {@link #consume}. Call {@link
+   * Returns a buffer that can be filled directly from the socket, if the next bytes are a large
+   * read payload. Returns null if the next bytes must go through {@link #consume}. Call {@link
    * #filled} after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {

@@ -34,7 +34,8 @@ final class RequestBatchWriter {
   private volatile NbdRequest sending;
 
   /**
-   * Whether the socket has buffered bytes that only the next call to its write method will send.
+   * Whether the socket still holds unsent bytes. The socket sends those bytes only when its write
+   * method is called again.
    */
   private boolean kept;
 
@@ -74,7 +75,10 @@ final class RequestBatchWriter {
     return Result.MORE;
   }
 
-  /** Records which request is sent next, before any reply can be matched to it. */
+  /**
+   * Records which request will be sent next. Call this method before a reply can be matched to that
+   * request.
+   */
   void announce(NbdRequest request) {
     sending = request;
   }

@@ -23,8 +23,9 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * The link's reconnect count when the server last rejected the path check as unsupported.
-   * Upgrading the server causes a reconnect, after which the check is tried again.
+   * The number of reconnects that had occurred when the server last answered that it does not
+   * support the path check. A server upgrade causes a reconnect, so the path check is retried after
+   * a reconnect.
    */
   private long unsupportedAt = -1;
 
@@ -35,8 +36,8 @@ final class ServerDiskPathStabilityCheck {
   }
 
   /**
-   * Returns the last known problem with the server's path to its disk, if any. NBD servers that are
-   * not mirrorctl disk servers are never queried.
+   * Returns the last known problem with the path that the server uses to open its disk, if there is
+   * a problem. This method queries only mirrorctl disk servers, never other NBD servers.
    */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();
@@ -66,7 +67,10 @@ final class ServerDiskPathStabilityCheck {
     return fault.map(text -> "on its disk server, " + text);
   }
 
-  /** Returns the report about its host that the disk server sent during the last check. */
+  /**
+   * Returns the disk server's report about the host that it runs on. The server sent the report
+   * during the last check.
+   */
   String hostReport() {
     return hostReport;
   }

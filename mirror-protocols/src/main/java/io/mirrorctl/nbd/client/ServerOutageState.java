@@ -62,8 +62,8 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. Detecting an unresponsive host early
-   * must not shorten the time that the host has to recover.
+   * Extends the time that requests wait during this outage. When the client detects an unresponsive
+   * host early, the host must still get the full time to recover.
    */
   void extend(Duration by) {
     extension = by;
@@ -72,8 +72,8 @@ final class ServerOutageState {
   /**
    * Records a failed connection attempt.
    *
-   * @param hadFullTime false if the retry limit shortened the attempt, so that a timeout says
-   *     nothing about the server
+   * @param hadFullTime false if the retry limit cut the attempt short; the timeout of a shortened
+   *     attempt says nothing about the server
    * @return whether the error differs from the previous error
    */
   boolean attemptFailed(IOException why, boolean hadFullTime) {
@@ -89,14 +89,14 @@ final class ServerOutageState {
     failure = null;
   }
 
-  /** Returns the failure to report for requests, or null while requests still wait. */
+  /** Returns the failure to report for requests, or null if requests should keep waiting. */
   Failure failure() {
     return failure;
   }
 
   /**
-   * Returns true once the retry limit has expired, but only the first time since {@link
-   * #connected}.
+   * Checks whether the retry limit has expired. Only the first call that finds the limit expired
+   * returns true; {@link #connected} resets this state.
    */
   boolean expireIfDue() {
     if (failure != null || !deadline().over()) {

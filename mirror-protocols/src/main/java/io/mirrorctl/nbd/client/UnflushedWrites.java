@@ -3,11 +3,11 @@ package io.mirrorctl.nbd.client;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Tracks whether a server has acknowledged writes that no flush has made durable yet. The server
- * may lose such writes if it goes down.
+ * A tracker of writes that a server has acknowledged but that no flush has made durable yet. A
+ * server that goes down may lose its unflushed writes.
  *
- * <p>Writes are counted as their replies are read, and a flush covers the writes counted before it
- * was sent. FUA writes are durable when acknowledged and are not counted.
+ * <p>A write is counted when the client reads the reply to it. A flush covers all writes that were
+ * counted before the flush was sent. FUA writes are durable when acknowledged and are not counted.
  *
  * <p>Threading: thread-safe. The result is exact once no request is in flight.
  */

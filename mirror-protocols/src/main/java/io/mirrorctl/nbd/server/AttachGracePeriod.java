@@ -9,12 +9,13 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * The grace period during which an attached array stays reserved for a host that has disconnected.
- * The host may be failing over to another node. Other hosts can attach the array once this node has
- * seen the same claim for a minute with its holder disconnected. This rule needs no comparison of
- * clocks between nodes.
+ * The disconnected host may be failing over to another node. A claim is the record of which host
+ * has attached the array. Other hosts can attach the array once this node has observed for one
+ * minute that the claim is unchanged and its holder is disconnected. Nodes therefore never need to
+ * compare their clocks.
  *
  * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host
- * can reconnect to this node while the node is stalled.
+ * can reconnect to a stalled node.
  *
  * <p>Threading: thread-safe.
  */
@@ -23,15 +24,18 @@ final class AttachGracePeriod {
   private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The granularity, in seconds, of the remaining time in messages. Rounding keeps a waiting client
-   * from logging a new message for every attempt.
+   * The step, in seconds, to which messages round the remaining grace period. Without rounding, a
+   * waiting client would log a new message for every attempt.
    */
   private static final long REPORT_STEP_SECONDS = 10;
 
   @GuardedBy("this")
   private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
 
-  /** The remaining grace period of the last seen claim, in nanoseconds. */
+  /**
+   * The time left in the grace period, in nanoseconds. The value applies to the attach claim that
+   * this node saw most recently.
+   */
   @GuardedBy("this")
   private long left;
 

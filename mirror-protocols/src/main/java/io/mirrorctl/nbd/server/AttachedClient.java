@@ -119,8 +119,8 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the client's name, even between two connections, or empty if the last client has
-   * detached the array.
+   * Returns the name of the attached client, even if that client is temporarily disconnected.
+   * Returns empty if the last client has detached the array.
    */
   Optional<String> name() throws IOException {
     synchronized (this) {
@@ -162,8 +162,8 @@ final class AttachedClient {
   }
 
   /**
-   * Terminates the sessions of a dead host on behalf of a waiting client. The host's death would
-   * otherwise be detected much later.
+   * Terminates the sessions of a dead host because another client is waiting. Without this method,
+   * the server would detect the dead host much later.
    */
   private synchronized void endUnresponsiveSessions(Ticker ticker) {
     probingThreads++;

@@ -39,8 +39,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
   private @Nullable ByteBuffer inputMemory;
 
   /**
-   * The export whose writer lock this connection has acquired for its client; null if the client
-   * only reads. Only one thread uses this field.
+   * The export that this connection's client may write to, or null if the client only reads. This
+   * connection has acquired the writer lock of that export. Only one thread uses this field.
    */
   private @Nullable Export written;
 

@@ -55,9 +55,9 @@ final class DiskClientRegistry<S> {
   }
 
   /**
-   * Returns the writer that may have changed the disk while a reconnecting client was disconnected.
-   * If there is such a writer, the client's knowledge of the disk is stale, and the client must not
-   * base writes on that knowledge.
+   * Returns the other writer, if any, that may have changed the disk during the absence of a
+   * reconnecting client. If another client may have written, the reconnecting client has a stale
+   * view of the disk and must not base writes on that view.
    */
   Optional<DiskClientIdentity> successorOf(DiskClientIdentity client) {
     boolean returns = client instanceof DiskClientIdentity.Single single && single.returns();

@@ -31,13 +31,14 @@ import org.jspecify.annotations.Nullable;
  * single client that is not a node. Other clients may only read.
  *
  * <p>When a node connects with a new incarnation, all earlier incarnations of that node are fenced.
- * The server acknowledges a fence only after the fence is durable and the disk has completed the
+ * The server acknowledges a fence only when the fence is durable and the disk has completed the
  * fenced node's last request.
  *
  * <p>Fencing is ineffective if the state file is removed or restored from a backup. Fencing also
- * cannot stop writes that the disk itself delays, for example because the disk is remote too. The
- * server normally detects a client that reconnects after another client has written. That detection
- * fails if the returning client is anonymous or the server has restarted in between.
+ * cannot stop writes that the disk itself delays, for example because the disk is remote too. When
+ * a client reconnects, the server normally detects whether another client has written in the
+ * meantime. The server cannot detect the other client's writes if the returning client is anonymous
+ * or the server has restarted in between.
  *
  * <p>Threading: thread-safe. {@link #identify}, {@link #fence}, {@link #cut}, {@link
  * #isReadOnlyFor} and {@link #admit} block.
@@ -90,14 +91,15 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Loads the fences, so that nodes fenced by an earlier server of this disk stay fenced.
+   * Loads the stored fences. A node therefore stays fenced even if an earlier server of this disk
+   * fenced it.
    *
    * @param file the state file, which is created when the first node connects
    * @param storage the storage ID, which stays the same as long as no written data has been lost
-   * @param anonymousWriters whether clients that are not nodes may write although nodes have used
-   *     the disk, provided that no node is connected
+   * @param anonymousWriters whether non-node clients may write to a disk that nodes have used; they
+   *     may never write when a node is connected
    * @param limit how long a fence waits for the victim's last requests, and how long a node waits
-   *     for clients that are not nodes to disconnect
+   *     for non-node clients to disconnect
    * @throws IOException if the file cannot be used
    */
   public static DiskFencingEnforcer load(
@@ -221,12 +223,12 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Terminates sessions that a node in the requester's cluster has lost. The termination is not
-   * recorded in the state file, because that node sends no more requests through the lost sessions
-   * and is allowed to open new ones.
+   * Terminates sessions whose client has lost its connection. The client must be a node in the
+   * requester's cluster. The state file does not record the termination, because the node sends no
+   * more requests through the lost sessions and may open new sessions.
    *
-   * @param last the latest session to terminate; the earlier sessions of its device are terminated
-   *     too
+   * @param last the latest session to terminate; the earlier sessions of the same client device are
+   *     terminated too
    * @throws RefusedException if the requester is fenced, or the sessions belong to another cluster
    * @throws IOException if requests of those sessions are still in flight
    */
@@ -309,10 +311,11 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether a client gets read-only access. Access is read-only if the client requests
-   * that, or if the client is anonymous and would not be the only writer. The other writer may be
-   * an old connection of the same anonymous client that the server has not yet detected as broken.
-   * This method therefore waits for a limited time for the other connection to end.
+   * Returns whether a client gets read-only access. Access is read-only if the client asks for it.
+   * An anonymous client also gets read-only access if another writer is connected or the disk is
+   * reserved for nodes. A connected writer may be just an old, broken connection of the same
+   * anonymous client. This method therefore waits a limited time for the existing writer's
+   * connection to end.
    *
    * @param arrival the ticker time at which the client connected
    * @param nanos the maximum time to wait
@@ -331,8 +334,9 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether an existing writer was still active after an anonymous client connected at
-   * {@code arrival}, which proves that the two are different clients.
+   * Returns whether an existing writer and a new anonymous client are known to be different
+   * clients. They are different if the writer was still active after {@code arrival}, the time at
+   * which the anonymous client connected.
    */
   private static boolean isDifferentClient(
       DiskClientRegistry.Present<NbdTransmissionSession> writer, long arrival) {
@@ -343,8 +347,8 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether the disk is reserved for nodes, because nodes are using it or have used it and
-   * may return at any time.
+   * Returns whether the disk is reserved for cluster nodes. The disk is reserved if nodes are using
+   * it now, or if nodes have used it and may return at any time.
    */
   @GuardedBy("this")
   private boolean isReservedForNodes() {

@@ -22,18 +22,18 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A client that reconnects after losing its connection must not race with its own earlier
  * writes. A new session is therefore admitted only under two conditions. First, no closed session
- * may have a write in flight. Second, every other session must be known to have still been open
+ * may have a write in flight. Second, the server must know that every other session was still open
  * when the new client connected. If clients identify themselves, the sessions of other clients are
  * ignored.
  *
- * <p>One case is not protected: the server never sees a client's disconnect because the host or the
- * network failed, and the client reconnects without a {@linkplain SessionId session ID}. The old
- * session of such a client appears idle until the keepalive timeout closes it.
+ * <p>A client that reconnects without a {@linkplain SessionId session ID} is not protected if a
+ * host or network failure hid its disconnect from the server. After an unseen disconnect, the old
+ * session appears idle until the keepalive timeout closes it.
  *
  * <p>Threading: thread-safe.
  */
 final class Export {
-  /** How long to wait to learn whether the client of a busy session is still connected. */
+  /** How long the server waits to find out whether a busy session's client is still connected. */
   static final Duration DISCONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   private static final Backoff POLLING =
@@ -81,7 +81,7 @@ final class Export {
     return device;
   }
 
-  /** Returns the tracker of the client that has the export attached. */
+  /** Returns the object that tracks which client has attached this export. */
   AttachedClient attached() {
     return attached;
   }
@@ -278,7 +278,7 @@ final class Export {
   }
 
   /**
-   * Returns the sessions that have not ended yet and whose clients may have disconnected by the
+   * Returns the sessions that are still running although their clients may have disconnected by the
    * given time.
    */
   private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)

@@ -39,8 +39,8 @@ public interface ExportWriteAccessLock {
   Answer enter(Duration patience) throws InterruptedException;
 
   /**
-   * Releases the lock for a client that was granted write access, after it has disconnected and its
-   * requests have completed. Does not block.
+   * Releases the lock for a client that had write access. Call this method when the client has
+   * disconnected and its requests have completed. This method does not block.
    */
   void leave();
 }

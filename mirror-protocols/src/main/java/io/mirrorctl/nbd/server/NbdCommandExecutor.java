@@ -50,7 +50,9 @@ final class NbdCommandExecutor {
   private final LostWriteReporter lost;
   private final AlignedBuffers memory;
 
-  /** Whether the client accepts structured replies, and therefore holes in read replies. */
+  /**
+   * Whether the client accepts structured replies. Only structured read replies can describe holes.
+   */
   private final boolean structured;
 
   private final DiskClientIdentity client;

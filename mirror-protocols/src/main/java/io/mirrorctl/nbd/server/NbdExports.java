@@ -12,8 +12,8 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentSkipListMap;
 
 /**
- * The devices that an {@link NbdServer} exports, by name. The empty name, which clients send if
- * they specify none, refers to the only export if there is exactly one.
+ * The devices that an {@link NbdServer} exports, by name. A client that specifies no export sends
+ * the empty name. If there is exactly one export, the empty name selects that export.
  *
  * <p>The caller keeps ownership of the devices; this class never closes them.
  *
@@ -97,9 +97,9 @@ public final class NbdExports {
   }
 
   /**
-   * Waits for the sessions of recently disconnected clients of an export to end. A leftover session
-   * could otherwise cause an operation on the export to be refused. This method waits at most one
-   * second for a busy session.
+   * Waits until the export has no sessions left from clients that recently disconnected. A leftover
+   * session could cause the server to refuse an operation on the export. This method waits at most
+   * one second for a busy session.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);

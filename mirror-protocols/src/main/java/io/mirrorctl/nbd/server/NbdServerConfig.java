@@ -21,13 +21,16 @@ import java.util.function.Consumer;
  * @param connections the maximum number of concurrent connections; further clients are refused and
  *     disconnected
  * @param requestsPerConnection the maximum number of requests that have been read but not answered;
- *     a client that sends more has to wait. Also the maximum number of threads of one connection
- * @param threads the number of threads that all connections together may use beyond one thread each
- * @param inFlightBytes the maximum payload of all connections in memory; above it, the server stops
- *     reading. One connection is limited to a quarter of this amount, or to one request
+ *     a client that sends more has to wait. This value also limits the number of threads of one
+ *     connection
+ * @param threads the number of extra threads that all connections share; each connection also has
+ *     one thread of its own
+ * @param inFlightBytes the maximum number of payload bytes in memory, for all connections together;
+ *     above this limit, the server stops reading. One connection may use a quarter of the total
+ *     payload memory, or the memory for one request
  * @param maxRequestBytes the maximum length of a read or write, from 1 MiB to 32 MiB
- * @param handshakeLimit the time limit from connecting to the first option, and for each option,
- *     including TLS; a client may pause between options
+ * @param handshakeLimit the time that a client has to send its first option after connecting, and
+ *     the time limit of each option, including TLS; a client may pause between options
  * @param stallLimit how long a client may pause in the middle of a request, or leave a reply unread
  * @param drainLimit the time allowed for requests in flight when the server closes
  */
@@ -70,8 +73,9 @@ public record NbdServerConfig(
   }
 
   /**
-   * The default limit on payload in memory, which is enough to keep disks and networks busy. The
-   * array needs an equal amount of additional memory while its members process the requests.
+   * The default limit on payload bytes in memory. This amount is enough to keep disks and networks
+   * busy. The array needs the same amount of memory again during the time that its member disks
+   * process the requests.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

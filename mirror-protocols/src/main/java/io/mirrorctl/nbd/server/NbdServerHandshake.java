@@ -56,10 +56,10 @@ final class NbdServerHandshake {
         throws InterruptedException;
 
     /**
-     * Returns whether the client may only read.
+     * Returns whether the client has read-only access.
      *
-     * @param going whether the client is entering the transmission phase now, in which case the
-     *     call may block
+     * @param going true if the client is entering the transmission phase now; the call may block if
+     *     this is true
      */
     boolean isReadOnlyFor(Export export, DiskClientIdentity client, boolean going)
         throws InterruptedException;
@@ -68,7 +68,7 @@ final class NbdServerHandshake {
      * Marks the start or end of a pause between two options. A pause may be long, because a person
      * may be typing the options.
      *
-     * @param over whether the next option has begun
+     * @param over true if the pause ends because the next option has begun to arrive
      */
     void pause(boolean over);
   }
@@ -83,16 +83,15 @@ final class NbdServerHandshake {
   private boolean zeroes;
   private Headers headers = Headers.SIMPLE;
 
-  /** The export for which base:allocation was selected, under the name that the client used. */
+  /**
+   * The name of the export for which the client selected base:allocation, as the client sent it.
+   */
   private Optional<String> allocationOf = Optional.empty();
 
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /**
-   * Whether the client has sent an option that proves that the client is not a node of an earlier
-   * release.
-   */
+  /** Whether the client has sent an option that nodes of earlier releases never send. */
   private boolean unlikeReleasedNode;
 
   NbdServerHandshake(
@@ -111,7 +110,7 @@ final class NbdServerHandshake {
   /**
    * Negotiates until the transmission phase can begin.
    *
-   * @return false if the client disconnected cleanly instead
+   * @return false if the client disconnected cleanly during the handshake
    * @throws ProtocolViolation if the peer does not speak NBD or must be rejected
    */
   boolean run() throws IOException, InterruptedException {
@@ -385,11 +384,11 @@ final class NbdServerHandshake {
   }
 
   /**
-   * Returns whether the server may offer multiple connections to a writer. A disk server does not
-   * offer multiple connections to an anonymous client, because the server cannot tell which
-   * connections belong to that client. The exception is a node of an earlier release, which is
-   * anonymous but opens only one connection. Such a node would refuse to reconnect to a server that
-   * has stopped offering multiple connections.
+   * Returns whether the server may offer multiple connections to a client with write access. A disk
+   * server does not offer multiple connections to an anonymous client, because the server cannot
+   * tell which connections belong to that client. A disk server does offer them to a node of an
+   * earlier release, which is anonymous but opens only one connection. A node of an earlier release
+   * would refuse to reconnect if the server stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;

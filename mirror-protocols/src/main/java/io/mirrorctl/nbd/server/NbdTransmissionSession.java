@@ -97,12 +97,15 @@ final class NbdTransmissionSession
     return exchange.toString();
   }
 
-  /** See {@link RequestDispatcher#serve}. */
+  /** Serves requests on the calling thread; see {@link RequestDispatcher#serve}. */
   void serve() {
     exchange.serve();
   }
 
-  /** See {@link RequestDispatcher#abandon}. */
+  /**
+   * Releases the resources of a connection that was not admitted; see {@link
+   * RequestDispatcher#abandon}.
+   */
   void abandon() {
     exchange.abandon();
   }
@@ -148,8 +151,8 @@ final class NbdTransmissionSession
   }
 
   /**
-   * Returns whether this session is {@code last}, or an earlier session that the same client device
-   * opened.
+   * Returns whether this session has the ID {@code last}, or is an earlier session of the same
+   * device on the client.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

@@ -95,7 +95,7 @@ final class OptionDataReader {
     return new DiskClientIdentity.Single(id, writes > 0, writes == 2, string());
   }
 
-  /** Reads the ID of a session of a client's device. */
+  /** Reads a session ID, which identifies one session that a device on the client opened. */
   SessionId session() throws Malformed {
     require(SessionId.BYTES, "a session");
     return new SessionId(new UUID(data.getLong(), data.getLong()), data.getLong());

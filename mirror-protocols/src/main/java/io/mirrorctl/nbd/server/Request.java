@@ -15,8 +15,7 @@ import org.jspecify.annotations.Nullable;
  * @param length the length in bytes, also unsigned on the wire
  * @param payload the data of a write that will be executed, from position 0 to the limit; null for
  *     all other requests and for an empty write
- * @param reserved the number of bytes reserved for the payload from the connection's share of
- *     memory
+ * @param reserved the number of bytes of the connection's memory quota that the payload uses
  * @param fault the reason why the request is rejected, or null if it will be executed
  */
 record Request(

@@ -23,8 +23,8 @@ record RequestError(int error, String text) {
       new RequestError(NbdProtocolConstants.ESHUTDOWN, "the export is being closed");
 
   /**
-   * Returns the error for a lack of memory. A client that has an array attached gets ESHUTDOWN,
-   * because it can wait or continue through another node.
+   * Returns the error to send when the server is out of memory. A client that has attached an array
+   * gets ESHUTDOWN, because that client can wait or switch to another node.
    */
   static RequestError outOfMemory(DiskClientIdentity client) {
     return new RequestError(
@@ -35,8 +35,9 @@ record RequestError(int error, String text) {
   }
 
   /**
-   * Returns the error for a request that the device rejected or failed. If waiting may help, a
-   * client that has an array attached is asked to retry the request through another connection.
+   * Returns the error for a request that the device rejected or failed. If the failure may be
+   * temporary and the client has attached an array, the error asks the client to retry through
+   * another connection.
    */
   static RequestError of(IOException e, Request request, DiskClientIdentity client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();

@@ -13,15 +13,16 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader that decodes requests from a client's stream. A request that is rejected because of its
- * header uses no memory; its payload is skipped, so that the stream stays synchronized.
+ * A reader that decodes requests from a client's stream. If a request is rejected because of its
+ * header, the reader allocates no memory for the request. The reader skips the rejected payload, so
+ * that the stream stays synchronized.
  *
- * <p>Threading: used by one thread at a time. Blocks while the connection or the whole server has
- * reached its limit of payload in memory.
+ * <p>Threading: used by one thread at a time. The reader blocks as long as the connection or the
+ * whole server is at its memory limit for payloads.
  */
 final class RequestReader {
   /**
-   * The payload of a rejected write is skipped only if it is at most this many times the maximum
+   * The size limit for skipping the payload of a rejected write, as a multiple of the maximum
    * request size.
    */
   private static final int MAX_SKIP_FACTOR = 4;
@@ -89,9 +90,10 @@ final class RequestReader {
   }
 
   /**
-   * Returns whether an incomplete request is buffered and will fit into the buffer, so that {@link
-   * #tryNext} can read it later. In that case this method starts the stall timer, which limits how
-   * long the client may take to send the rest.
+   * Returns whether the buffer holds the beginning of a request and has room for the rest, so that
+   * {@link #tryNext} can read the request later. If the result is true, this method starts the
+   * stall timer. The stall timer limits how long the client may take to send the rest of the
+   * request.
    */
   boolean awaitsRest() {
     int arrived = input.buffered();

@@ -5,10 +5,10 @@ import io.mirrorctl.nbd.NbdProtocolConstants;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The rules that determine which requests a client may make on its export. A request is checked
- * from its header alone, before any of its payload is read.
+ * The rules that determine which requests a client may make on its export. The validator checks
+ * only the request header, before the server reads any payload.
  *
- * @param device the device, whose size at the time of the request applies
+ * @param device the device; each request is checked against the device's current size
  * @param flags the transmission flags that were sent to the client
  * @param allocation whether the client selected base:allocation
  * @param maxRequest the maximum payload in bytes, in either direction

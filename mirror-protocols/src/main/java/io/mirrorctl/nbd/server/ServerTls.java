@@ -35,7 +35,7 @@ final class ServerTls {
   private SSLContext context;
 
   /**
-   * Reads the files, if TLS is offered.
+   * Reads the certificate and key files if the server offers TLS.
    *
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
@@ -103,7 +103,10 @@ final class ServerTls {
         settings.clientAuthority());
   }
 
-  /** Returns a stamp for each file, which changes when the file is written or replaced. */
+  /**
+   * Returns a version stamp for each certificate or key file. A file's stamp changes when the file
+   * is written or replaced.
+   */
   private List<String> currentStamps() {
     return Stream.of(settings.certificates(), settings.key(), settings.clientAuthority())
         .flatMap(Optional::stream)

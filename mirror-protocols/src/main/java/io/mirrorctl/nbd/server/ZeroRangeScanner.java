@@ -6,18 +6,19 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Finds the parts of a read that need not be sent because they are zero.
+ * A scanner that finds ranges of zeroes in read data, so that the server need not send those
+ * ranges.
  *
- * <p>Scanning the data is cheap: a page of real data usually differs in its first word, and a page
- * of zeroes is compared at memory speed. A scan also finds more zeroes than the device's allocation
- * map, which would cost an extra call.
+ * <p>Scanning the data is cheap: a page of real data is usually nonzero in its first word, and a
+ * page of zeroes is compared at memory speed. A scan also finds more zeroes than the device's
+ * allocation map shows, and querying that map would cost an extra call.
  */
 final class ZeroRangeScanner {
   private static final int PAGE = 4096;
 
   /**
-   * The minimum length of a run of zeroes that is sent as a hole between data. For a shorter run,
-   * the extra reply chunks cost more than the omitted bytes save.
+   * The minimum length of a run of zeroes that the server sends as a hole between two runs of data.
+   * Sending a shorter run as a hole would cost more in extra reply chunks than it saves in data.
    */
   private static final int MIN_HOLE_BYTES = 16 << 10;
 

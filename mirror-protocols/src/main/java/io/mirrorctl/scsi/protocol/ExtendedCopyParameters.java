@@ -29,8 +29,8 @@ public record ExtendedCopyParameters(
   private static final int SEGMENT_BYTES = 28;
 
   /**
-   * The placeholder for a logical unit that the list identifies by a designator type that this
-   * target does not use.
+   * The placeholder for a logical unit that cannot be identified, because the parameter list uses a
+   * designator type that this target does not use.
    */
   private static final long NO_UNIT = 0;
 
@@ -40,9 +40,9 @@ public record ExtendedCopyParameters(
    * A range of blocks to copy.
    *
    * @param from the index of the source unit
-   * @param to the index of the destination unit; neither index is guaranteed to be in the list
-   * @param blocks the number of blocks, in the destination's block size if {@code ofDestination} is
-   *     set and in the source's otherwise
+   * @param to the index of the destination unit; either index may be out of range
+   * @param blocks the number of blocks; the count uses the destination's block size if {@code
+   *     ofDestination} is set, and the source's block size otherwise
    */
   public record Segment(
       int from, int to, boolean ofDestination, int blocks, long firstFrom, long firstTo) {}

@@ -21,8 +21,8 @@ public class ScsiStatusException extends Exception {
   }
 
   /**
-   * Returns the refusal for an interrupted thread, and restores the thread's interrupt flag. Only
-   * the end of a connection causes such an interrupt.
+   * Returns the exception that ends a command whose thread was interrupted, and restores the
+   * thread's interrupt flag. A command's thread is interrupted only when its connection ends.
    */
   public static ScsiStatusException interrupted() {
     Thread.currentThread().interrupt();

@@ -8,10 +8,10 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * An admission barrier that counts the SCSI commands that are running on a logical unit, and blocks
- * new commands while the unit's {@link LunRecord} changes.
+ * A barrier that counts the running SCSI commands of a logical unit. The barrier blocks new
+ * commands during a change to the unit's {@link LunRecord}.
  *
- * <p>Threading: safe to call from any thread, but only one thread at a time may close the gate.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may close the barrier.
  */
 final class CommandQuiesceGate {
   /**
@@ -29,8 +29,8 @@ final class CommandQuiesceGate {
   private final Condition drained = lock.newCondition();
 
   /**
-   * The number of admitted commands that are still running. The count briefly includes commands
-   * that find the gate closed.
+   * The number of admitted commands that are still running. A command that is refused admission is
+   * also counted for a moment.
    */
   private final AtomicInteger inside = new AtomicInteger();
 
@@ -40,7 +40,9 @@ final class CommandQuiesceGate {
     this.env = env;
   }
 
-  /** Admits a command if the gate is open, and returns whether it did. */
+  /**
+   * Admits a command unless new commands are blocked, and returns whether the command was admitted.
+   */
   boolean tryEnter() {
     inside.incrementAndGet();
     if (closed) { // Check after counting, because the closing thread reads the count after closing.
@@ -63,10 +65,10 @@ final class CommandQuiesceGate {
   }
 
   /**
-   * Admits a command once the gate is open.
+   * Waits until new commands are allowed, and then admits a command.
    *
    * @param deadline the deadline, on the environment's ticker
-   * @return false if the gate is still closed at the deadline
+   * @return false if new commands are still blocked at the deadline
    */
   boolean enter(long deadline) throws InterruptedException {
     while (!tryEnter()) {
@@ -97,8 +99,9 @@ final class CommandQuiesceGate {
   }
 
   /**
-   * Waits, with the gate open, until no command is running or the drain timeout expires. After a
-   * failed {@link #close}, this pause lets commands run for as long as they were blocked.
+   * Waits until no command is running or the drain timeout expires. New commands are admitted
+   * during the wait. After a failed {@link #close}, this pause gives commands as much time to run
+   * as they spent blocked.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

@@ -6,7 +6,7 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The coordination between the heads that serve a LUN; see docs/protocols/heads.md. The gate
+ * The gate that coordinates the heads that serve a LUN; see docs/protocols/heads.md. The gate
  * decides when a head may check commands against its {@link LunRecordReplica}, and when the head
  * may change the LUN record. Deadlines refer to the environment's ticker.
  *
@@ -18,13 +18,14 @@ public interface LunAdmissionGate {
    * Loads the LUN record into this head's copy and starts serving the LUN. This method returns even
    * if the record is lost or another head holds the gate for a long time.
    *
-   * @param onDeaths called whenever a departed head may still have state in the record, with a
-   *     predicate that matches the incarnations of departed heads; must not block
+   * @param onDeaths called whenever the record may still contain state of a departed head. The
+   *     argument is a predicate that matches the incarnations of departed heads. The callback must
+   *     not block
    * @throws IOException if the record cannot be used, or this node is out of its cluster
    */
   void begin(Consumer<LongPredicate> onDeaths) throws IOException;
 
-  /** Returns whether this head is always the only head that serves the LUN at a given time. */
+  /** Returns whether the LUN can be served by only one head at a time. */
   boolean isAlone();
 
   /**
@@ -34,8 +35,8 @@ public interface LunAdmissionGate {
   boolean hasLease();
 
   /**
-   * Acquires the turn, which is the exclusive right to change the LUN record. Returns false if
-   * another head can still change the record at the deadline.
+   * Acquires the exclusive right to change the LUN record. Returns false if another head still has
+   * that right at the deadline.
    */
   boolean takeTurn(long deadline) throws IOException, InterruptedException;
 
@@ -45,7 +46,7 @@ public interface LunAdmissionGate {
    */
   boolean takeExclusive(long deadline) throws IOException;
 
-  /** Returns whether no I/O sent by dead heads can still reach the medium. */
+  /** Returns whether it is certain that no I/O from a dead head can still reach the medium. */
   boolean isSettled() throws IOException;
 
   /**
@@ -55,15 +56,15 @@ public interface LunAdmissionGate {
   void releaseExclusive() throws IOException;
 
   /**
-   * Releases the right to change the LUN record, and lets all heads resume with the version that
-   * this head's copy now has.
+   * Releases the right to change the LUN record. All heads resume with this head's current version
+   * of the record.
    *
    * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
    */
   void endTurn(boolean exclusive) throws IOException;
 
   /**
-   * Handles a failed change of the LUN record, and returns the refusal for the initiator that
+   * Handles a failed change of the LUN record. Returns the SCSI error to send to the initiator that
    * requested the change.
    */
   ScsiStatusException failed(IOException why);
@@ -71,6 +72,8 @@ public interface LunAdmissionGate {
   /** Replaces a lost record; see {@link LunRecordAccessor#renew}. */
   void renew() throws IOException;
 
-  /** Closes the copy, and lets the other heads continue without this head. */
+  /**
+   * Closes this head's copy of the LUN record, and lets the other heads continue without this head.
+   */
   void close();
 }

@@ -98,8 +98,8 @@ public record LunRecord(
   }
 
   /**
-   * Returns the part of this record that must survive a restart. Versions that differ only in
-   * non-persistent state have equal results.
+   * Returns the part of this record that must survive a restart. If two records differ only in
+   * non-persistent state, this method returns equal results for them.
    */
   LunRecord persistentState() {
     LunMasterAssignment unled = roles.withMaster(Optional.empty());
@@ -116,8 +116,8 @@ public record LunRecord(
   }
 
   /**
-   * Returns a copy of this record without the given session's RESERVE(6) reservation and medium
-   * removal prevention.
+   * Returns a copy of this record in which the given session neither holds a RESERVE(6) reservation
+   * nor prevents medium removal.
    */
   public LunRecord without(NexusSession session) {
     return with(holds.without(session));

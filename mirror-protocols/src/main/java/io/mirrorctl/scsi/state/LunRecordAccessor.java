@@ -17,15 +17,16 @@ import java.util.function.LongPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The interface through which SCSI commands read and change a unit's {@link LunRecord}. While a
- * command is admitted, the record does not change on any head. The {@link LunAdmissionGate}
- * coordinates with the other heads; a standalone node uses the {@link SingleHeadLunAdmissionGate}.
+ * The interface through which SCSI commands read and change a logical unit's {@link LunRecord}. No
+ * head (a node that serves the unit) changes the record as long as an admitted command is running.
+ * The {@link LunAdmissionGate} coordinates with the other heads; a standalone node uses the {@link
+ * SingleHeadLunAdmissionGate}.
  *
  * <p>Threading: safe to call from any thread. An admitted command must neither change the record
  * nor wait for an initiator.
  */
 public class LunRecordAccessor implements Closeable {
-  /** The reason with which a unit is refused while {@link #isLost} is true. */
+  /** The refusal reason for a logical unit whose LUN record is lost; see {@link #isLost}. */
   public static final String LOST =
       "its record is lost, including the reservations of the initiators";
 
@@ -58,7 +59,7 @@ public class LunRecordAccessor implements Closeable {
     LunRecord of(LunRecord record) throws ScsiStatusException;
   }
 
-  /** Creates the state over a gate that has not been started yet. */
+  /** Creates an accessor. The given admission gate must not have been started yet. */
   protected LunRecordAccessor(LunRecordReplica copy, LunAdmissionGate gate) {
     this.copy = copy;
     this.commands = copy.commands();
@@ -68,7 +69,7 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Opens the state of a unit that has one head at a time.
+   * Opens the state of a logical unit that only one head serves at a time.
    *
    * @param identity the identity to use if the unit has no record
    * @throws IOException if the store has a record that cannot be used, or cannot save a record
@@ -80,9 +81,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Opens the state of a unit, so that this head starts serving the unit. The first head uses the
-   * stored record, without the non-persistent state of the previous head. See {@link
-   * LunAdmissionGate#begin}.
+   * Opens the state of a logical unit, so that this head starts serving the unit. The first head to
+   * serve the unit uses the stored record, but discards the previous head's non-persistent state.
+   * See {@link LunAdmissionGate#begin}.
    */
   public static LunRecordAccessor open(LunRecordReplica copy, LunAdmissionGate gate)
       throws IOException {
@@ -99,7 +100,7 @@ public class LunRecordAccessor implements Closeable {
     }
   }
 
-  /** Returns a recent snapshot of the record, for reads on which no decision depends. */
+  /** Returns a recent snapshot of the record. Do not base any decision on the snapshot. */
   public LunRecord record() {
     return copy.record();
   }
@@ -126,8 +127,8 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Registers a listener that receives the old and the new record of each change, before any
-   * command is checked against the new record.
+   * Registers a listener that receives the old and the new record of each change. The listener runs
+   * before any command is checked against the new record.
    */
   public void listen(BiConsumer<LunRecord, LunRecord> listener) {
     copy.listen(listener);
@@ -136,8 +137,8 @@ public class LunRecordAccessor implements Closeable {
   /**
    * Admits a command without waiting.
    *
-   * @return the record that applies to the command until {@link #leave}, or null if the command has
-   *     to wait by calling {@link #enter}
+   * @return the record that applies to the command until {@link #leave} is called, or null if the
+   *     command must wait; to wait, call {@link #enter}
    */
   public @Nullable LunRecord tryEnter() {
     return commands.tryEnter() ? recordOrLeave() : null;
@@ -145,8 +146,8 @@ public class LunRecordAccessor implements Closeable {
 
   /**
    * Returns the record for an admitted command. If this head may not serve the unit, cancels the
-   * admission and returns null. A sole head skips this check, because its medium refuses commands
-   * once the unit is closed.
+   * admission and returns null. A head that serves the unit alone skips this check, because its
+   * medium refuses commands once the unit is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
@@ -157,7 +158,7 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Admits a command once the record is not being changed.
+   * Admits a command, after waiting for any change of the record to finish.
    *
    * @throws ScsiStatusException BUSY if the wait takes too long
    */
@@ -189,16 +190,17 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable, and no head still
-   * has device I/O in flight for a command that was admitted under an older record. The effects of
-   * the listeners are visible to all commands that are admitted later.
+   * Changes the LUN record. When this method returns, the new record is durable. On return,
+   * commands that were admitted under an older record also have no device I/O in flight on any
+   * head. All commands that are admitted later see the effects of the listeners.
    *
-   * @param to computes the next version from the current record while nothing else runs; an equal
-   *     result changes nothing, except for a reset
+   * @param to computes the next version from the current record; nothing else runs during the
+   *     computation. If the result equals the current record, nothing changes, unless the change is
+   *     a reset
    * @return the current record
-   * @throws ScsiStatusException if the transition throws it, or BUSY if the device does not
-   *     complete its commands; nothing has changed in these cases. The refusal may also come from
-   *     {@link LunAdmissionGate#failed}.
+   * @throws ScsiStatusException if the transition throws this exception, or with BUSY if the device
+   *     does not complete its commands; in both cases the record is unchanged. The exception may
+   *     also come from {@link LunAdmissionGate#failed}.
    */
   public LunRecord change(Change why, Transition to)
       throws ScsiStatusException, InterruptedException {
@@ -351,8 +353,8 @@ public class LunRecordAccessor implements Closeable {
 
   /**
    * Adopts a newer record that was found on the array's disks. This method applies only to a unit
-   * with one head. No initiator has read or written under the old record, because the array was not
-   * available.
+   * that a single head serves. No initiator has read or written data under the old record, because
+   * the array was not available.
    */
   public void adoptNewer(LunRecord newer) throws IOException {
     copy.continueWith(newer);

@@ -10,8 +10,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * One head's copy of a LUN record, together with the admission of the commands that are checked
- * against the record. The head's {@link LunAdmissionGate} keeps the copy up to date.
+ * One head's copy of a LUN record. This class also admits the commands that are checked against the
+ * record. The head's {@link LunAdmissionGate} keeps the copy up to date.
  *
  * <p>Threading: any thread may read the copy. Only one thread at a time may drain, change and open
  * the copy.
@@ -39,7 +39,10 @@ public final class LunRecordReplica {
    */
   private final ReentrantLock recordLock = new ReentrantLock(true);
 
-  /** Whether no other head can have changed the record. */
+  /**
+   * Whether this copy is certain to be the newest, because no other head can have changed the
+   * record.
+   */
   private boolean isNewest;
 
   private volatile LunRecord record;
@@ -217,7 +220,10 @@ public final class LunRecordReplica {
     }
   }
 
-  /** See {@link LunRecordAccessor#adoptNewer}. */
+  /**
+   * Adopts a newer record that was found on the array's disks; see {@link
+   * LunRecordAccessor#adoptNewer}.
+   */
   void continueWith(LunRecord newer) throws IOException {
     recordLock.lock();
     try {
@@ -229,8 +235,8 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Rewrites the record if the store has lost it and this copy is the newest. Returns false
-   * otherwise.
+   * Writes this copy to the store if the store has lost the record and this copy is the newest.
+   * Returns false if it does not write the record.
    */
   public boolean restore() throws IOException {
     recordLock.lock();

@@ -5,16 +5,17 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 
 /**
- * A check that enforces the size limit of a LUN record whose store accepts only short texts.
- * Initiators can add any number of registrations and medium removal preventions, so these additions
- * are refused near the limit. Space remains reserved for the items that exist only once, so that
- * the unit can always be reserved, released, sanitized and given another master.
+ * A check that limits the size of a LUN record when the record's store accepts only short texts.
+ * Initiators could add any number of registrations and medium removal preventions, so the check
+ * refuses these additions when the record is near the limit. The check reserves space for the items
+ * that occur at most once in a record. The reserved space ensures that the unit can always be
+ * reserved, released, sanitized and given another master.
  */
 public final class LunRecordSizeLimit {
   /**
-   * The number of bytes reserved for the items that exist only once. These items are a SANITIZE
-   * with its pattern, a persistent reservation, a RESERVE(6) reservation, an ejection, the roles,
-   * and the session that made the last change.
+   * The number of bytes reserved for the items that occur at most once in a LUN record. The
+   * reserved space covers a SANITIZE with its pattern, a persistent reservation, a RESERVE(6)
+   * reservation, an ejection, the roles, and the session that made the last change.
    */
   private static final int RESERVE = 12 << 10;
 
@@ -26,7 +27,7 @@ public final class LunRecordSizeLimit {
 
   private LunRecordSizeLimit() {}
 
-  /** Checks that the record that a command produces fits within the size limit. */
+  /** Checks that a command's resulting record fits within the size limit. */
   public static void check(LunRecord old, LunRecord now, Cause cause, int mostBytes)
       throws CheckCondition {
     boolean addsOneOfMany = cause == Cause.REGISTER || cause == Cause.HOLD;

@@ -16,9 +16,9 @@ public interface LunRecordStore {
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Returns whether a missing record counts as lost. If not, a missing record means either that the
-   * unit is new, or that an operator has removed the record and accepted the loss of all
-   * reservations.
+   * Returns whether a missing record counts as lost. If the result is false, a missing record has
+   * one of two causes: the unit is new, or an operator has removed the record and accepted the loss
+   * of all reservations.
    */
   default boolean canLose() {
     return false;
@@ -36,8 +36,8 @@ public interface LunRecordStore {
 
   /**
    * Saves the next version of the record if its persistent state differs from the old version. If
-   * saving fails, the old version is kept. A store that other heads read overrides this method to
-   * save every version.
+   * saving fails, the old version is kept. If other heads read the store, the store overrides this
+   * method to save every version.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
     if (next.persistentState().equals(old.persistentState())) {

@@ -19,7 +19,8 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A PERSISTENT RESERVE OUT request, expressed as a function of a unit's reservations.
+ * A PERSISTENT RESERVE OUT request. The request acts as a function that maps a unit's current
+ * reservations to the new ones.
  *
  * @param who the requesting registrant
  * @param others the same initiator at the other target ports, if it registers with all ports

@@ -7,7 +7,7 @@ import java.math.BigInteger;
 
 /**
  * The state of a SANITIZE that is in progress or has failed. No initiator can read or write until
- * it has succeeded.
+ * the SANITIZE has succeeded.
  *
  * @param action the service action: 1 overwrite, 2 block erase, 3 cryptographic erase
  * @param unrestrictedExit the AUSE bit: whether the failure mode can be exited without a successful

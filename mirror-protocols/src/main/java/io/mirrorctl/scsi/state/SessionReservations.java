@@ -9,12 +9,12 @@ import java.util.stream.Stream;
 
 /**
  * The non-persistent state that sessions have set on a unit: a RESERVE(6) reservation, medium
- * removal preventions, and an ejection. This state is released by a reset, or when the session or
- * head that set it ends.
+ * removal preventions, and an ejection. A reset releases this state. The state is also released
+ * when the session or head that set it ends.
  *
  * @param reserved the session that has reserved the unit with RESERVE(6)
  * @param preventing the sessions that prevent medium removal
- * @param ejected the session that ejected the medium, if it is ejected
+ * @param ejected the session that ejected the medium, if the medium is ejected
  */
 public record SessionReservations(
     Optional<NexusSession> reserved,
@@ -32,8 +32,9 @@ public record SessionReservations(
   }
 
   /**
-   * Returns the state that remains after the heads with the matching incarnations have departed. A
-   * medium that was ejected through such a head is loaded again.
+   * Returns the state that remains after some heads have departed. The predicate selects the
+   * departed heads by incarnation. If the medium was ejected through a departed head, the medium is
+   * loaded again.
    */
   SessionReservations withoutHeads(LongPredicate gone) {
     return new SessionReservations(

@@ -43,8 +43,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Starts serving the unit with the stored record, without the non-persistent state of the
-   * previous head.
+   * Starts serving the unit with the stored record, and discards the previous head's non-persistent
+   * state.
    */
   private void start(boolean mayBeNew) throws IOException {
     Optional<LunRecord> found = store.load();
@@ -91,8 +91,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void endTurn(boolean exclusive) {}
 
   /**
-   * Returns the refusal for a change that could not be stored. The store contains the old record
-   * again, so the unit keeps running with that record.
+   * Returns the error to report when a change could not be stored. The store contains the old
+   * record again, so the unit keeps running with that record.
    */
   @Override
   public ScsiStatusException failed(IOException why) {
@@ -104,8 +104,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Closes the gate without waiting for running commands, because no other head is waiting for
-   * them.
+   * Stops admitting commands. This method does not wait for running commands, because no other head
+   * is waiting for them.
    */
   @Override
   public void close() {

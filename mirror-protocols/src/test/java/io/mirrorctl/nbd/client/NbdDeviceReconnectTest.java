@@ -121,8 +121,8 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
         (request, _) -> {
           if (request.offset() == 13 * BLOCK) {
             int before = reads.get();
-            while (reads.get()
-                == before) { // Ensure that each connection serves at least one request.
+            // Ensure that each connection serves at least one request.
+            while (reads.get() == before) {
               Thread.sleep(1);
             }
             server.dropConnections();

@@ -17,17 +17,16 @@ import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
- * A test oracle that checks invariant I13 on the raw bytes of the disks: if the checksum of a block
- * is valid, every in-sync member holds a block with that checksum. The oracle shares no code with
- * the implementation under test.
+ * A test oracle that checks invariant I13 on the raw bytes of the disks. Invariant I13 says that a
+ * valid checksum must match the block on every in-sync member. The oracle shares no code with the
+ * implementation under test.
  *
  * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
- * checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as
- * dirty or the block's checksum page as outdated. Third, the newest valid copy of the checksum page
- * contains the checksum.
+ * checksum flag in their superblocks. Second, the block's chunk is not marked dirty, and the
+ * block's checksum page is not marked outdated, in any slot on any member. Third, the newest valid
+ * copy of the checksum page contains the checksum.
  *
- * <p>The oracle caches what it has read until it is notified that a disk has {@linkplain #changed
- * changed}.
+ * <p>The oracle caches disk contents until {@link #changed} reports a change.
  *
  * <p>Threading: one thread.
  */
@@ -57,8 +56,9 @@ public final class ChecksumOracle {
   /**
    * A block that was read from a disk.
    *
-   * @param value the checksum of the block as data
-   * @param kind the first line of the block, if its CRC is valid for a block of the checksum area
+   * @param value the checksum of the block, treating the block as array data
+   * @param kind the block's first line, if the block has a valid CRC in the format of the checksum
+   *     area
    */
   private record Block(ByteBuffer bytes, int value, String kind) {}
 
@@ -121,7 +121,7 @@ public final class ChecksumOracle {
     return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
   }
 
-  /** Returns whether the given number of blocks at the start of the array have a valid checksum. */
+  /** Returns whether the first {@code blocks} blocks of the array all have valid checksums. */
   public boolean isCovered(List<SimDisk> inSync, int blocks) {
     return Arrays.stream(Arrays.copyOf(values(inSync), blocks)).allMatch(value -> value != 0);
   }
@@ -179,8 +179,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Returns the checksum pages that are marked as outdated. If no member has a valid copy of a
-   * slot's marks, all pages count as marked.
+   * Returns the checksum pages that are marked as outdated. Each slot stores its own record of
+   * outdated pages. If no member has a valid copy of a slot's record, all pages count as outdated.
    */
   private BitSet marked(List<SimDisk> inSync, Layout layout) {
     var marked = new BitSet();
@@ -199,7 +199,10 @@ public final class ChecksumOracle {
     return marked.get(0, layout.pages());
   }
 
-  /** Returns the blocks whose chunks are dirty. The bits of a slot must fit into one block. */
+  /**
+   * Returns the blocks that belong to dirty chunks. The bitmap of each slot must fit into one
+   * block.
+   */
   private BitSet dirty(List<SimDisk> inSync, Layout layout) {
     var dirty = new BitSet();
     for (SimDisk disk : inSync) {

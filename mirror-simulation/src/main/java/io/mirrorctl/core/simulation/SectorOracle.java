@@ -9,12 +9,12 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 
 /**
- * A test oracle that tracks what each sector of an array may contain. Each write of a sector
- * creates the next version of that sector, and the written bytes encode the version unless they are
+ * A test oracle that tracks what each sector of an array may contain. Each write creates a new
+ * version of the sector. The written bytes encode the version number, unless the write consists of
  * zeroes.
  *
  * <p>Threading: the test must ensure that only one thread at a time writes a given sector. Any
- * thread may call the other methods.
+ * thread may call the methods that do not write sectors.
  */
 public final class SectorOracle {
   private static final int SECTOR = 512;
@@ -29,8 +29,8 @@ public final class SectorOracle {
   private final AtomicIntegerArray seen;
 
   /**
-   * A flag for each sector, which is 1 if the version that reads have returned may still be lost;
-   * see {@link #torn}.
+   * One flag for each sector. A value of 1 means that the sector may still lose data that a read
+   * has already returned; see {@link #torn}.
    */
   private final AtomicIntegerArray torn;
 
@@ -81,18 +81,18 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that the node that was writing this sector died. If a member is lost too, data of the
-   * interrupted write may be lost even though reads have already returned it. Invariant I10 does
-   * not cover this double fault.
+   * Records that a node died in the middle of writing this sector. If a member is also lost, the
+   * data of the interrupted write may disappear even after a read has returned the data. Invariant
+   * I10 does not cover the combination of a node death and a member loss.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that a member, or a part of a member, is lost. Data of unacknowledged writes may then
-   * be lost even though reads have already returned it. Invariant I10 does not cover this double
-   * fault.
+   * Records that all or part of a member is lost. After the loss, the data of an unacknowledged
+   * write may disappear even if a read has already returned the data. Invariant I10 does not cover
+   * the combination of an unacknowledged write and a member loss.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -103,8 +103,8 @@ public final class SectorOracle {
 
   /**
    * Records the loss of a member like {@link #memberLost()}, but more precisely. The process must
-   * have died, no read may be in flight, and the contents of the members must be known. Only data
-   * that the lost member had and the remaining member lacks may be lost.
+   * have died, no read may be in flight, and the contents of the members must be known. The oracle
+   * tolerates data loss only where the remaining member lacks data that the lost member had.
    *
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
@@ -122,8 +122,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Returns the number of member losses and power failures so far. A read that overlaps one of
-   * these events may return any older version.
+   * Returns the number of member losses and power failures so far. A read that is in flight during
+   * a member loss or power failure may return any older version.
    */
   public int losses() {
     return losses.get();
@@ -155,8 +155,9 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that an in-sync member holds this data after a power failure. The member has lost newer
-   * data although it acknowledged a flush, which the array cannot detect.
+   * Records that an in-sync member holds the given old data after a power failure. The member
+   * acknowledged a flush but still lost the newer data. The array cannot detect a loss of flushed
+   * data.
    */
   public void lostDespiteFlush(int sector, byte[] data) {
     int held = version(sector, data, 0);
@@ -175,8 +176,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks the data that a read returned, and records its versions so that later reads must not
-   * return older versions.
+   * Checks the data that a read returned. The oracle also records the version of each sector, and
+   * rejects older versions in later reads.
    */
   public void checkRead(int first, byte[] data, int[] least) {
     for (int i = 0; i < least.length; i++) {
@@ -190,8 +191,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks that all acknowledged or observed data is present after a crash in which no disk lost
-   * its cache.
+   * Checks the data after a crash in which no disk lost its cache. Every write that was
+   * acknowledged or seen by a read must be present.
    */
   public void checkAfterProgramDied(byte[] data) {
     check(data, beforeRead(0, sectors));
@@ -202,7 +203,10 @@ public final class SectorOracle {
     check(data, promised());
   }
 
-  /** Returns the oldest versions that may remain after a power failure at this moment. */
+  /**
+   * Returns, for each sector, the oldest version that the sector may contain if the power fails
+   * now.
+   */
   public int[] promised() {
     return copy(durable);
   }
@@ -223,8 +227,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks that the data of an in-sync member, starting at this sector, is not older than the
-   * acknowledged writes.
+   * Checks that an in-sync member holds no data that is older than the acknowledged writes. The
+   * given data starts at sector {@code first}.
    */
   public void checkMember(int first, byte[] data) {
     for (int i = 0; i < data.length / SECTOR; i++) {
@@ -241,7 +245,7 @@ public final class SectorOracle {
     }
   }
 
-  /** Returns the version of a sector that the bytes at this offset represent. */
+  /** Decodes the version number of a sector from the bytes at offset {@code at} in {@code data}. */
   public int version(int sector, byte[] data, int at) {
     return version(sector, data, at, 0);
   }

@@ -36,9 +36,10 @@ import java.util.random.RandomGenerator;
  * <p>Each instance is a handle on the disk. {@link #powerCut} and {@link #close} invalidate the
  * handle, and {@link #reopen} returns a new handle with the same content and the same faults.
  *
- * <p>In a power cut, each sector that changed since the last flush independently keeps its content
- * or reverts to an older version, so writes can be torn. Any part of a write that the hook was
- * delaying may have been written. A sector has {@code blockSizes().minimum()} bytes.
+ * <p>In a power cut, each unflushed sector either keeps its content or reverts to an older version.
+ * The outcome is chosen separately for each sector, so writes can be torn. If the hook is delaying
+ * a write during the power cut, any part of the write may reach the disk. A sector has {@code
+ * blockSizes().minimum()} bytes.
  *
  * <p>Threading: any thread. Operations take effect one at a time, in the order shown by {@link
  * #log}.
@@ -56,7 +57,7 @@ public final class SimDisk implements BlockDevice {
     void before(SimOperation operation) throws IOException;
   }
 
-  /** The state that all handles of one disk share. Its monitor guards all its fields. */
+  /** The state that all handles of one disk share. The monitor of this object guards all fields. */
   private static final class Shared {
     private final SimStorage storage;
     private final List<SimFault> faults = new ArrayList<>();
@@ -179,9 +180,9 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Simulates a crash of the program that uses this handle, while the disk keeps running. The
-   * handle becomes invalid, and any part of a write in flight may have been written. No other data
-   * is lost.
+   * Simulates a crash of the program that uses this handle. The disk itself keeps running. The
+   * handle becomes invalid, and any part of a write in flight may have been written. Data from
+   * completed writes is not lost.
    */
   public void crashProgram(RandomGenerator random) {
     synchronized (shared) {
@@ -232,7 +233,7 @@ public final class SimDisk implements BlockDevice {
 
   /**
    * Makes reads of these whole sectors return the given data until the sectors are rewritten.
-   * Unlike after {@link #corrupt}, {@link #peek} still returns the correct content.
+   * {@link #peek} still returns the correct content, which is the difference from {@link #corrupt}.
    */
   public void misread(long offset, byte[] data) {
     int unit = sizes.minimum();
@@ -286,8 +287,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Returns, in ascending order, the sectors that a power cut could change even after a successful
-   * flush, because an earlier flush failed.
+   * Returns the sectors that a failed flush did not persist, in ascending order. A power cut could
+   * change the returned sectors even after a later flush succeeds.
    */
   public List<Long> doubtfulSectors() {
     synchronized (shared) {
@@ -533,7 +534,7 @@ public final class SimDisk implements BlockDevice {
     return Optional.empty();
   }
 
-  /** Writes the sectors of a failing write that lie outside the bad range. */
+  /** Performs the part of a failing write that is outside the bad range. */
   private void writeAround(SectorRange bad, long offset, byte[] data) {
     int unit = sizes.minimum();
     for (int done = 0; done < data.length; done += unit) {
@@ -570,8 +571,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Writes a random subset of the sectors of a write that was in flight during a crash or power
-   * cut.
+   * Simulates a torn write by storing a random subset of the write's sectors. Used for writes that
+   * are in flight during a crash or power cut.
    */
   private void tear(Write write, RandomGenerator random) {
     int unit = sizes.minimum();

@@ -48,8 +48,9 @@ public final class SimFault {
   }
 
   /**
-   * Returns a fault that fails flushes and durable writes. Data that was unflushed at that time may
-   * be lost in the next power cut even if a later flush succeeds, unless it is rewritten.
+   * Returns a fault that makes flushes and durable writes fail. After a flush fails, the next power
+   * cut may lose the unflushed data even if a later flush succeeds. Only rewriting the data removes
+   * the risk.
    */
   public static SimFault flushes(IoFailure failure) {
     return new SimFault(EnumSet.of(SimOperation.Kind.FLUSH), EVERYWHERE, failure);

@@ -11,9 +11,9 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk. The content consists of the data that reads return, and the
- * older versions to which a power cut may revert each unflushed sector. This class is not
- * thread-safe; {@link SimDisk} guards it.
+ * The content of a simulated disk. The storage holds the current data, which reads return. For each
+ * unflushed sector, the storage also holds older versions that a power cut may restore. This class
+ * is not thread-safe; {@link SimDisk} guards it.
  */
 final class SimStorage {
   static final int PAGE = 65536;
@@ -37,8 +37,8 @@ final class SimStorage {
   private final Map<Long, List<byte[]>> olderVersions = new HashMap<>();
 
   /**
-   * The unflushed sectors that a failed flush did not persist. Later flushes do not persist them
-   * either.
+   * The sectors that a failed flush did not persist. Later flushes also skip the sectors in this
+   * set.
    */
   private final Set<Long> doubtful = new HashSet<>();
 
@@ -136,8 +136,8 @@ final class SimStorage {
 
   /**
    * Simulates a power cut, in which every unflushed sector keeps its content or reverts to an older
-   * version. The probability of reverting is chosen first, so that the cases in which all or no
-   * sectors revert also occur.
+   * version. Each power cut first picks a random probability of reverting. The varying probability
+   * ensures that some power cuts revert all sectors and some revert none.
    */
   void powerCut(RandomGenerator random) {
     double loss =

@@ -14,9 +14,9 @@ import org.jspecify.annotations.Nullable;
  * restarts one host with a single disk and {@code --run}.
  *
  * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk
- * with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale.
- * Both expectations are derived from the contents of the disks, not from the cluster's record in
- * ZooKeeper.
+ * that has the newest superblock. The start must succeed even if ZooKeeper was restored from a
+ * backup in which the disk was stale. The scenario derives the expected results from the contents
+ * of the disks, not from the cluster's record in ZooKeeper.
  */
 final class AllHostsCrashScenario {
   /** The time after which all sessions have expired and all requests have reached the disks. */
@@ -50,7 +50,7 @@ final class AllHostsCrashScenario {
     }
   }
 
-  /** Runs one blackout. All hosts are running again when this returns. */
+  /** Crashes and restarts all hosts once. All hosts are running again when this method returns. */
   void run() {
     SimulatedZooKeeperBackup backup =
         simulation.random().nextInt(3) == 0 ? backUpWhileDegraded() : null;

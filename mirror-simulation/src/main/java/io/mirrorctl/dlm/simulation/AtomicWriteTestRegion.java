@@ -12,8 +12,9 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.nio.ByteBuffer;
 
 /**
- * A group of sectors at the end of the array that all clients write, always together and
- * atomically. A read must see either all or none of a write.
+ * A group of sectors at the end of the array that is used to test atomic writes. All clients write
+ * to the group, and every write covers the whole group atomically. A read must see either all or
+ * none of a write.
  *
  * @param history the history of the first sector; the other sectors have the same versions
  */
@@ -62,8 +63,8 @@ record AtomicWriteTestRegion(SectorLinearizabilityChecker history) {
   }
 
   /**
-   * Returns the version that a read found, starting at offset {@code at} in the data, and checks
-   * that all sectors have that version.
+   * Returns the version number found in the data of a read, and checks that all sectors of the
+   * region have the same version. The region starts at offset {@code at} in {@code data}.
    */
   int version(SectorOracle oracle, byte[] data, int at) {
     int version = oracle.version(first(), data, at);

@@ -24,11 +24,11 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * A checker that verifies invariants I1 and I2 against the contents of the disks after every write
- * that takes effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync
- * members differ, each of those members must have the chunk's bit set in some bitmap slot. A member
- * that has had a failure since it became in sync is exempt from the bitmap rule. Sectors in a
- * member's bad-block log do not count as held by that member.
+ * A checker that verifies invariants I1 and I2 against the disk contents each time a write takes
+ * effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a
+ * chunk, each of the members must mark the chunk dirty in at least one bitmap slot. A member need
+ * not mark the chunk dirty if the member has had a failure since becoming in sync. The checker
+ * treats the sectors in a member's bad-block log as missing from the member.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -53,8 +53,8 @@ final class BitmapInvariantChecker {
   private final Map<SharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that a newer superblock on another member records as removed. These disks retain
-   * their last superblock, and their device numbers may have been reused.
+   * The disks that were removed according to a newer superblock on another member. A removed disk
+   * keeps its last superblock, and another disk may have reused its device number.
    */
   private final Set<SharedDisk> removed = new HashSet<>();
 
@@ -106,8 +106,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a superblock write to a returning disk only repeats the state that the in-sync
-   * members already record.
+   * Returns whether a superblock write only brings a returning disk up to date. The written
+   * superblock must match the state that the in-sync members already record.
    */
   private boolean isCatchingUp(SharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -163,8 +163,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns a predicate for the disks that this superblock excludes. Earlier requests to those
-   * disks may still be in flight.
+   * Returns a predicate that matches the disks that this superblock excludes from the array.
+   * Earlier requests to an excluded disk may still be in flight.
    */
   private Predicate<SharedDisk> excludedBy(Superblock told) {
     return disk ->
@@ -187,8 +187,8 @@ final class BitmapInvariantChecker {
 
   /**
    * Checks that members with the same event count record the same roles (I5). After an incomplete
-   * membership change, some superblocks may still mark a member as leaving although that member has
-   * stayed.
+   * membership change, a superblock may mark a member as leaving even though the member is still in
+   * the array.
    */
   private void checkRoles() {
     Map<Long, SharedDisk> byEvents = new HashMap<>();
@@ -234,7 +234,10 @@ final class BitmapInvariantChecker {
     checkMarked(inSync);
   }
 
-  /** Returns those of the given array sectors that are not in the disk's bad-block log. */
+  /**
+   * Returns the array sectors from {@code start} to {@code end}, excluding the sectors in the
+   * disk's bad-block log.
+   */
   List<SectorRange> held(SharedDisk disk, int start, int end) {
     Superblock own = superblock(disk).orElseThrow();
     BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
@@ -256,8 +259,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether the disk's superblock says that it is in sync or being rebuilt, and no newer
-   * superblock contradicts that.
+   * Returns whether the disk is in sync or being rebuilt according to its own superblock. Returns
+   * false if a newer superblock contradicts the disk's superblock.
    */
   boolean isInUse(SharedDisk disk) {
     return superblock(disk).filter(Superblock::isActive).isPresent() && !removed.contains(disk);
@@ -270,7 +273,7 @@ final class BitmapInvariantChecker {
             || newer.roleOf(own.devNumber()) >= newer.raidDisks());
   }
 
-  /** Returns whether the disk's superblock says that it is or was a member. */
+  /** Returns whether the disk is a current or former member according to its own superblock. */
   boolean isKnown(SharedDisk disk) {
     return superblock(disk).filter(own -> !own.devRoles().isEmpty()).isPresent();
   }

@@ -24,14 +24,15 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * A checker that verifies invariants I13 and I14 during a simulation run of an array with
- * checksums. After every write that takes effect, the valid checksums must match the data, both for
- * all in-sync members together and for each member alone. No node may report correct data as
- * corrupt.
+ * A checker that verifies invariants I13 and I14 when a simulation runs an array with checksums.
+ * Each time a write takes effect, the valid checksums must match the data. The checker tests the
+ * match for all in-sync members together and for each member alone. No node may report correct data
+ * as corrupt.
  *
- * <p>The checker corrupts data only where valid checksums exist: in blocks that no client writes,
- * and at the {@linkplain #end end} of the run. Without a valid checksum, the array may legitimately
- * return or copy corrupt data, so there would be nothing to verify.
+ * <p>The checker injects corruption only into blocks that have valid checksums. During the run, the
+ * checker corrupts only blocks that no client writes. The checker injects further corruption at the
+ * {@linkplain #end end} of the run. For a block without a valid checksum, the array may
+ * legitimately return or copy corrupt data, so there would be nothing to verify.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
@@ -41,8 +42,8 @@ final class ChecksumInvariantChecker {
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start of the array whose checksum pages are unaffected by client
-   * writes. This number assumes that the clients stay in one region.
+   * The number of leading array blocks whose checksum pages are never changed by client writes. The
+   * value assumes that the clients write to only one region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -50,7 +51,7 @@ final class ChecksumInvariantChecker {
   private final SplittableRandom random;
   private final ChecksumOracle oracle = new ChecksumOracle();
 
-  /** The name of the disk with corrupt data, or an empty string while there is none. */
+  /** The name of the disk with corrupt data, or an empty string if no disk has been corrupted. */
   private String corruptDisk = "";
 
   /** The content of a member shortly before the clients stopped. */
@@ -146,14 +147,15 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Grows the array by less or by more than its checksum area. Clients do not use the new blocks.
+   * Grows the array by a random amount, which is either smaller or larger than the checksum area.
+   * Clients do not use the new blocks.
    */
   void grow(ClusterArray array) throws IOException {
     long sectors = array.array().status().sizeSectors() + 8L * (random.nextBoolean() ? 3 : 35);
     array.array().members().growSize(sectors, false, false);
   }
 
-  /** Turns checksums off, or on if they are off. Runs on a thread of the node. */
+  /** Toggles the array's checksums between on and off. Runs on a thread of the node. */
   static void toggle(ClusterArray array) throws IOException {
     Checksums checksums = array.array().checksums();
     if (checksums.isEnabled()) {
@@ -164,8 +166,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Corrupts unwritten blocks, always on the same disk. Does nothing and returns false if such
-   * corruption could not be repaired.
+   * Corrupts blocks that no client writes, always on the same disk. Does nothing and returns false
+   * if the array would be unable to repair the blocks.
    */
   boolean corrupt() {
     var _ =
@@ -279,8 +281,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Simulates lost writes by reverting the disk's data and its checksum pages, which remain
-   * consistent with each other.
+   * Simulates lost writes by reverting the disk's data and checksum pages. The reverted checksums
+   * match the reverted data.
    */
   private void loseWrites(SimDisk disk) {
     for (int at = 0; at < older.length; at += BLOCK_BYTES) {
@@ -298,7 +300,7 @@ final class ChecksumInvariantChecker {
         "a check has ended",
         () -> {
           if (checks == before && world.isInSyncOnAllNodes()) {
-            faults.endAllFaults();
+            faults.startRepairingCheck();
           }
           return checks > before;
         });

@@ -24,7 +24,7 @@ final class FaultTriggers {
     CHANGE,
     /** The node writes the bitmap slot of another node, as in a takeover of that slot. */
     TAKEOVER,
-    /** The node's lease has been renewed, and the node has not been notified yet. */
+    /** The node's lease has been renewed, but the node does not know about the renewal yet. */
     RENEWAL;
 
     /** Returns whether every node performs this action frequently. */
@@ -32,7 +32,9 @@ final class FaultTriggers {
       return this == REQUEST || this == WRITE || this == RENEWAL;
     }
 
-    /** Returns whether this moment matches the awaited moment. */
+    /**
+     * Returns whether this action triggers a fault that is waiting for the action {@code awaited}.
+     */
     private boolean isOf(Moment awaited) {
       return this == awaited
           || (awaited == REQUEST && this != RENEWAL)
@@ -70,8 +72,8 @@ final class FaultTriggers {
   }
 
   /**
-   * Schedules a fault that hits a node soon after the node has performed an action the given number
-   * of times.
+   * Schedules a fault for a node. The fault occurs soon after the node has performed the action
+   * {@code moment} {@code count} times.
    *
    * @param host the node; any node if empty
    */

@@ -7,15 +7,15 @@ import java.util.Map;
 import java.util.function.LongConsumer;
 
 /**
- * A record of when each session last renewed its lease, in true time and as observed by the
- * ZooKeeper servers.
+ * A tracker of the time at which each session last renewed its lease. The tracker records each
+ * renewal as the ZooKeeper servers see it, using the simulation's exact clock.
  */
 final class LeaseRenewalTracker {
   private static final String RENEWED = "/leases/";
 
   /**
-   * The inverse of the maximum clock drift: simulated clocks drift by less than one part in this
-   * number.
+   * The limit on clock drift, expressed as a divisor. A simulated clock drifts by less than {@code
+   * 1/DRIFT} of the elapsed time.
    */
   private static final int DRIFT = 200;
 
@@ -23,9 +23,10 @@ final class LeaseRenewalTracker {
   private final Map<Long, Long> renewals = new HashMap<>();
 
   /**
-   * Creates the record.
+   * Creates the tracker.
    *
-   * @param renewed called with the session of each renewal, before its node knows of the renewal
+   * @param renewed called with the session ID on each renewal, before the session's node learns of
+   *     the renewal
    */
   LeaseRenewalTracker(Simulation simulation, SimulatedZooKeeper servers, LongConsumer renewed) {
     this.simulation = simulation;
@@ -42,14 +43,18 @@ final class LeaseRenewalTracker {
   }
 
   /**
-   * Returns whether a lease of this length has expired on every correctly running clock, even if it
-   * appears valid.
+   * Returns whether the session's lease of the given length has expired, allowing for the maximum
+   * clock drift. The lease has then expired on every correct clock, even if the lease appears
+   * valid.
    */
   boolean isOver(long session, Duration length) {
     return isOlder(session, length.plus(length.dividedBy(DRIFT)));
   }
 
-  /** Returns whether the last renewal is older than the given duration, in true time. */
+  /**
+   * Returns whether the session's last renewal is older than the given duration, according to the
+   * simulation's exact clock.
+   */
   boolean isOlder(long session, Duration time) {
     return simulation.nanos() - renewals.getOrDefault(session, 0L) > time.toNanos();
   }

@@ -29,7 +29,7 @@ final class SectorLinearizabilityChecker {
     private long lastBegin;
     private boolean durable;
 
-    /** Whether this version cannot have survived a power cut. */
+    /** Whether a power cut has certainly destroyed this version. */
     private boolean gone;
 
     private Version(long begin) {
@@ -100,8 +100,8 @@ final class SectorLinearizabilityChecker {
   }
 
   /**
-   * Records that a read-modify-write update, which was based on the version {@code before}, was
-   * acknowledged.
+   * Records that a read-modify-write update was acknowledged. The update was based on the version
+   * {@code before}.
    */
   void updated(int before, int version, boolean durable) {
     long begin = versions.get(version).begin;
@@ -114,7 +114,7 @@ final class SectorLinearizabilityChecker {
         before);
   }
 
-  /** Records that a read that started at {@code begin} returned the given version. */
+  /** Records that a read returned the given version. The read started at the time {@code begin}. */
   void read(long begin, int version) {
     if (begin < lastCut) {
       return; // It is unknown whether the response came before the power cut.
@@ -129,7 +129,7 @@ final class SectorLinearizabilityChecker {
     found.seen(begin, ++now);
   }
 
-  /** Records that a flush that started at {@code begin} was acknowledged. */
+  /** Records that a flush was acknowledged. The flush started at the time {@code begin}. */
   void flushed(long begin) {
     if (begin > lastCut) {
       versions.stream()

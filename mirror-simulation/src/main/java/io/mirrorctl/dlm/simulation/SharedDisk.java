@@ -225,8 +225,8 @@ final class SharedDisk {
   }
 
   /**
-   * Returns whether a node that has been waiting for a response since the given time may have
-   * failed the disk because of a timeout.
+   * Returns whether a node may have timed out and marked the disk as failed. The node has been
+   * waiting for a response since the given time.
    */
   boolean isLate(long since) {
     return simulation.nanos() - since >= timeoutNanos;

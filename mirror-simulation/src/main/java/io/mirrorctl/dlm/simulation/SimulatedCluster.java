@@ -270,9 +270,9 @@ final class SimulatedCluster {
   }
 
   /**
-   * Tells the oracle about sectors whose flush failed on one node but succeeded on other nodes. The
-   * node that saw the failure could not notify the others before the power cut. The effect is the
-   * same as if the disk had acknowledged a flush without performing it.
+   * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
+   * nodes. The node that saw the failure could not notify the others before the power cut. The
+   * effect is the same as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {

@@ -38,7 +38,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether an operator is adding the disk and the node has so far only checked that it is unused.
+   * Whether the disk is being added by an operator, and the node's only access so far was to check
+   * that the disk is unused.
    */
   private boolean isOnlyProbed;
 
@@ -91,8 +92,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean takesStarts();
 
     /**
-     * Returns whether a request that is started without a thread ends immediately as unfinished,
-     * because it would have to block.
+     * Returns whether an asynchronous request would have to block. A request that is started
+     * without a thread cannot block, so it ends immediately as unfinished.
      */
     boolean wouldWait();
 
@@ -138,8 +139,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Runs the admission check on the disk that a new connection has reached, while all pending
-   * requests wait.
+   * Checks whether a new connection has reached the expected disk. All pending requests wait during
+   * the check.
    *
    * @return whether the node accepts that disk as the expected disk
    * @throws IOException if the disk's identity cannot be determined

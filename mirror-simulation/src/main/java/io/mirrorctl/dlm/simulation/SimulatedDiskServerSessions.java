@@ -15,9 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The sessions of a {@link SimulatedDiskPath} with the disk's server. A request may be sent before
- * the node notices that the path is lost. Such a request arrives when the path returns, unless the
- * server has terminated its session.
+ * The sessions of a {@link SimulatedDiskPath} with the disk's server. A node may send a request
+ * before it notices that the path is lost. A request on a lost path arrives when the path returns,
+ * unless the server has terminated the request's session.
  */
 final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);

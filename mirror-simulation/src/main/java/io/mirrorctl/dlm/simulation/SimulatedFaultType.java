@@ -61,13 +61,16 @@ enum SimulatedFaultType {
   /** An operator starts a check, which compares the members. */
   CHECK,
   /**
-   * An operator starts a check that repairs the copies that checksums prove corrupt. The array has
-   * checksums.
+   * An operator starts a check that also repairs corrupt copies, which the checksums identify. The
+   * array has checksums.
    */
   MEND,
   /** A checksum page is corrupted on one disk. */
   WRONG_PAGE,
-  /** Blocks that no client writes are corrupted on one member, and are read soon afterwards. */
+  /**
+   * Some blocks are corrupted on one member and are read soon afterwards. No client writes to these
+   * blocks.
+   */
   CORRUPTION,
   /** An operator turns checksums off, or on if they are off. */
   SWITCH_CHECKSUMS,

@@ -78,8 +78,8 @@ final class SimulatedHost {
   private boolean earlierRelease;
 
   /**
-   * Whether the next start is degraded. The simulated operator sets this flag when all disks are
-   * available and a refused start has advised a degraded start.
+   * Whether the next start is degraded. The simulated operator sets this flag if all disks are
+   * available, but a start was refused with the advice to start degraded.
    */
   private boolean runs;
 
@@ -240,9 +240,9 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that no node keeps the other nodes waiting until they time out, however long a disk
-   * hangs. Such a timeout is allowed only if all disks hang, or if several disks concurrently take
-   * seconds for a write.
+   * Checks that no node makes the other nodes time out, however long a disk hangs. A timeout
+   * between nodes is allowed only if all disks hang, or if several disks concurrently take seconds
+   * for a write.
    */
   private void checkNoPeerTimeout(String reason) {
     if (world.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -293,8 +293,8 @@ final class SimulatedHost {
 
   /**
    * Checks that writes of different nodes do not overlap. With overlapping writes, each disk could
-   * end up with a different write, or with parts of both. A write to a disk that its node has
-   * abandoned is exempt, because that disk leaves the array before the write is acknowledged.
+   * end up with a different write, or with parts of both. A write is exempt if the writing node has
+   * abandoned the disk, because that disk leaves the array before the write is acknowledged.
    */
   private void checkOrdered(Data next, Life writer) {
     killed.removeIf(one -> one.data.isEmpty());
@@ -490,7 +490,10 @@ final class SimulatedHost {
       return answer;
     }
 
-    /** Works like {@link #ask} for a client read or write that is started in a batch. */
+    /**
+     * Runs a client read or write on this node like {@link #ask}, but starts the request in a
+     * batch.
+     */
     CompletableFuture<Void> start(long offset, ByteBuffer buffer, boolean write, boolean durable) {
       var answer = new CompletableFuture<Void>();
       requests.removeIf(CompletableFuture::isDone);
@@ -610,9 +613,9 @@ final class SimulatedHost {
 
     /**
      * Returns whether a request probes for another array's superblock or for the label of a redo
-     * area. A node sends such probes before it joins the array or re-adds a disk. Other nodes may
-     * change the members during a probe, because the probing node does not rely on the result while
-     * such changes are possible.
+     * area. A node sends these probes before it joins the array or re-adds a disk. Other nodes may
+     * change the members during a probe, because the probing node does not rely on the result as
+     * long as the members can change.
      */
     private boolean isProbe(String what, SharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))

@@ -125,8 +125,8 @@ final class SimulatedRequestBatcher {
   }
 
   /**
-   * Checks that a result that arrived while the node had no lease is not used until the node has a
-   * lease again.
+   * Checks that a node without a lease does not use a request's result. If the result arrived when
+   * the node had no lease, the node must wait until it has a lease again.
    */
   private void checkUsable(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

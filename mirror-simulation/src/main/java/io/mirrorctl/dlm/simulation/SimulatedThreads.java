@@ -72,10 +72,10 @@ final class SimulatedThreads implements Executor {
     }
 
     /**
-     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations
-     * and with the JDK's own threads, and are held only briefly. If the thread blocks on such a
-     * monitor, this method waits for the monitor within the same simulation step. A run therefore
-     * does not depend on other activity in the process.
+     * Resumes the thread. Some Java monitors, such as the buffer pool's, are shared with other
+     * simulations and with the JDK's own threads, and are held only briefly. If the thread blocks
+     * on a shared monitor, this method waits for the monitor within the same simulation step. A
+     * simulation run therefore does not depend on other activity in the process.
      */
     private void resume(Runnable continuation) {
       continuation.run();

@@ -85,7 +85,7 @@ public final class SimulatedZooKeeper {
     refusing = kind;
   }
 
-  /** Works like {@link #connect}, but reports a refusal through the returned stage. */
+  /** Opens a session like {@link #connect}, but reports a refusal through the returned stage. */
   public CompletionStage<Store> begin(SimulatedNode node, Duration sessionTimeout) {
     return begin(node, node.loop(), sessionTimeout);
   }

@@ -54,7 +54,7 @@ public final class Simulation {
 
   /**
    * Returns the virtual nanoseconds since the start of the run. This value is the true simulation
-   * time, from which the nodes' clocks may drift.
+   * time; each node's clock may drift from the true time.
    */
   public long nanos() {
     return now;
@@ -94,8 +94,8 @@ public final class Simulation {
   }
 
   /**
-   * Fails the run unless the given carrier is the simulation's own thread, on which all events must
-   * run.
+   * Fails the run unless the given carrier thread is the simulation's own thread. All events must
+   * run on the simulation's thread.
    */
   void checkOwnerThread(Thread carrier) {
     if (!carrier.equals(own)) {
@@ -147,8 +147,8 @@ public final class Simulation {
   }
 
   /**
-   * Runs the simulation until no events remain. Nodes that keep renewing something, such as a
-   * lease, never become idle.
+   * Runs the simulation until no events remain. A node with a periodic renewal, such as a lease
+   * renewal, never becomes idle.
    */
   public void runUntilIdle() {
     while (step()) {

@@ -5,8 +5,8 @@ import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
 /**
- * The event trace of a simulation run. The trace always maintains a hash that distinguishes runs,
- * and also produces text if it has a reader.
+ * The event log of a simulation run. The log always maintains a hash that distinguishes runs. If a
+ * consumer is attached, the log also produces text.
  */
 final class SimulationEventTrace {
   private final Simulation simulation;
@@ -31,7 +31,8 @@ final class SimulationEventTrace {
   /**
    * Records an event.
    *
-   * @param args the format arguments, whose string form must be the same in every run of a seed
+   * @param args the format arguments; each argument must produce the same string in every run with
+   *     the same seed
    */
   @FormatMethod
   void log(@FormatString String what, Object... args) {

@@ -23,14 +23,15 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * The injector of the faults and operator actions in a simulation run. Each fault ends after some
- * time.
+ * A component that injects faults and operator actions into a simulation run. Each fault ends after
+ * some time.
  */
 final class SimulationFaultInjector {
   private static final long MILLI = 1_000_000;
 
   /**
-   * The maximum time, in milliseconds, for which a connection on a lost path may appear healthy.
+   * The maximum time, in milliseconds, that a connection may still appear healthy after its network
+   * path has failed.
    */
   private static final int MAX_UNNOTICED_MILLIS = 1500;
 
@@ -106,7 +107,7 @@ final class SimulationFaultInjector {
               array -> {
                 var _ = array.sync().scrub(new Scrubbing.Correction.Off());
               });
-      case MEND -> endAllFaults();
+      case MEND -> startRepairingCheck();
       case CORRUPTION -> {
         ChecksumInvariantChecker check = world.checksums().orElseThrow();
         if (check.corrupt()) {
@@ -161,8 +162,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Runs a recovery action after a random delay, or earlier when another node reaches a critical
-   * moment.
+   * Runs a recovery action after a random delay. The action runs earlier if another node first
+   * reaches one of the profile's fault injection points.
    */
   private void scheduleRecovery(Runnable back) {
     later(back);
@@ -173,8 +174,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Applies a fault between two of the node's next disk requests, or at another moment that the
-   * profile specifies.
+   * Schedules a fault for an injection point that the profile lists, such as the gap between two of
+   * the node's upcoming disk requests.
    */
   private void atCriticalMoment(SimulatedHost host, String what, Consumer<SimulatedHost> fate) {
     Moment moment = any(world.profile().moments());
@@ -208,7 +209,7 @@ final class SimulationFaultInjector {
     return any(world.hosts().stream().filter(other -> other != host).toList());
   }
 
-  /** Makes it likely that some node reaches the given moment. */
+  /** Increases the chance that some node reaches the given fault injection point. */
   private void provoke(Moment moment) {
     SimulatedHost host = any(world.hosts());
     if (moment == Moment.CHANGE || moment == Moment.FILLING) {
@@ -244,8 +245,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Expires a node's session. The node is either notified, or continues unaware until its lease
-   * expires.
+   * Expires a node's ZooKeeper session. The node either receives a notification, or keeps running
+   * without one until its lease expires.
    */
   private void expire(SimulatedHost host) {
     atCriticalMoment(
@@ -348,7 +349,7 @@ final class SimulationFaultInjector {
     later(disk::heal);
   }
 
-  /** Makes all disks unavailable, usually for no longer than requests are in flight. */
+  /** Makes all disks unavailable. The outage usually lasts no longer than an in-flight request. */
   private void loseStorage() {
     Duration time =
         random.nextInt(4) == 0 ? randomDuration() : Duration.ofMillis(1 + random.nextInt(30));
@@ -390,8 +391,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Returns the sector at which members are being copied, or otherwise where clients are currently
-   * writing.
+   * Returns the sector that is being copied between members. If no copy is in progress, this method
+   * returns a sector where clients are currently writing.
    */
   private int busySector() {
     return world.copied().orElse(world.regionStart(any(world.hosts())));
@@ -444,7 +445,10 @@ final class SimulationFaultInjector {
     simulation.after(Duration.ofMillis(random.nextInt(3000)), () -> host.ways().restore(disk));
   }
 
-  /** Cuts paths: usually one path, and otherwise all paths of the host or all paths to the disk. */
+  /**
+   * Disconnects the host from the disk. Occasionally, this method instead disconnects the host from
+   * all disks, or all hosts from the disk.
+   */
   private void cutWays(SimulatedHost host, SharedDisk disk) {
     int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
     switch (random.nextInt(6)) {
@@ -543,20 +547,20 @@ final class SimulationFaultInjector {
                 SearchTime.limited(host.env())));
   }
 
-  /** Runs a check that repairs checksum errors, on a random node. */
-  void endAllFaults() {
+  /** Starts a check on a random node to repair checksum errors. */
+  void startRepairingCheck() {
     operate(
         any(world.hosts()), "check --mend", world.checksums().orElseThrow()::startRepairingCheck);
   }
 
   /**
-   * Crashes a node during a repair, or replaces a disk, while a disk has incorrect data. Neither
-   * action may damage the correct copies.
+   * Injects a second fault at a time when a disk holds incorrect data. The fault is either a node
+   * crash during a repair, or a disk replacement. The fault must not damage the correct copies.
    */
   void disturbWhileDataIsWrong() {
     SimulatedHost host = any(world.hosts());
     if (random.nextBoolean()) {
-      endAllFaults();
+      startRepairingCheck();
       simulation.run(Duration.ofMillis(random.nextInt(300)));
       host.crash();
       host.restart();
@@ -566,7 +570,9 @@ final class SimulationFaultInjector {
     }
   }
 
-  /** Runs a command with a disk that is not in the array, if there is one. */
+  /**
+   * Runs a command on a disk that is not in the array. Does nothing if the array uses every disk.
+   */
   private void withUnusedDisk(SimulatedHost host, String what, OnDisk command) {
     operate(
         host,
@@ -600,8 +606,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds the disks that were excluded from automatic re-add for flapping. No other disks should
-   * need an operator.
+   * Re-adds the disks that automatic re-add has excluded because they were flapping. All other
+   * disks should return without an operator.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
@@ -627,7 +633,7 @@ final class SimulationFaultInjector {
 
   /**
    * Performs the operator actions that return all members to the array. The actions run on every
-   * node, because a node may have joined without some member.
+   * node, because a node may have joined with a member missing.
    */
   void repair() {
     world.hosts().stream()

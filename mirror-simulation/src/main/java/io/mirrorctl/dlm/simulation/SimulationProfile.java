@@ -15,11 +15,12 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A simulation scenario: the faults, workload and timing of a run. A seed produces the same run in
- * a given profile, regardless of which other profiles exist.
+ * A simulation scenario: the faults, workload and timing of a run. A given seed and profile always
+ * produce the same run, regardless of which other profiles exist.
  *
  * @param faults the faults to inject; a fault that is listed twice occurs twice as often
- * @param moments the moments at which nodes are killed, paused or disconnected
+ * @param moments the points in a node's execution at which the node is killed, paused or
+ *     disconnected
  * @param load the client workload
  * @param pace the latencies, rates and timeouts
  * @param isNew whether the array is new and needs an initial resync
@@ -50,11 +51,12 @@ public record SimulationProfile(
    *
    * @param diskMicros the maximum latency of a disk, applied once to the request and once to the
    *     response
-   * @param serverMicros the corresponding latency of the ZooKeeper servers
-   * @param slowestCopying the minimum rate at which a node copies, in bytes per second; the actual
-   *     rate is up to 128 times as high
-   * @param lastMillis how long the run continues after the last fault, which may still be waiting
-   *     for its trigger
+   * @param serverMicros the maximum latency of the ZooKeeper servers, applied once to the request
+   *     and once to the response
+   * @param slowestCopying a node's minimum copy rate, in bytes per second; the actual rate is up to
+   *     128 times as high
+   * @param lastMillis how long the run continues after the last fault is scheduled; that fault may
+   *     still be waiting for its trigger
    * @param diskTimeoutMillis how long a disk may be unresponsive
    */
   record Pace(
@@ -81,13 +83,13 @@ public record SimulationProfile(
     /** Clients mostly use the region that is being copied between members. */
     COPYING,
     /**
-     * Like {@link #COPYING}, but each client is bound to one node and uses that node as soon as it
-     * has started the array.
+     * Clients mostly use the region that is being copied, as with {@link #COPYING}. Each client is
+     * bound to one node and sends requests as soon as that node has started the array.
      */
     AT_HOME,
     /**
-     * All clients use the same region, plus a few sectors that any client may write because the
-     * array is coherent.
+     * All clients use the same region. In addition, any client may write a few shared sectors,
+     * because the array keeps concurrent writes coherent.
      */
     DISPUTED,
     /** Like {@link #DISPUTED}, but clients write the shared sectors as one atomic block. */
@@ -146,7 +148,7 @@ public record SimulationProfile(
           .at(Moment.REQUEST, Moment.COPYING)
           .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2));
 
-  /** The array has checksums, and nodes die or leave, disks are replaced, and the power fails. */
+  /** The array has checksums. Nodes die or leave, disks are replaced, and the power fails. */
   private static final SimulationProfile CHECKSUMS =
       MEMBERS
           .named("checksums")
@@ -452,8 +454,9 @@ public record SimulationProfile(
   }
 
   /**
-   * Returns whether nodes re-add disks automatically. In the other profiles, the simulated operator
-   * re-adds disks almost immediately, which produces more races than the delayed automatic re-add.
+   * Returns whether nodes re-add disks automatically. In profiles without automatic re-add, the
+   * simulated operator re-adds disks almost immediately. The operator's quick re-add produces more
+   * races than the delayed automatic re-add.
    */
   boolean reAddsAutomatically() {
     return isUnattended()
@@ -463,7 +466,8 @@ public record SimulationProfile(
   }
 
   /**
-   * Returns whether the clients or the array's range locks order the requests of different nodes.
+   * Returns the mode that orders requests from different nodes. Either the clients order the
+   * requests, or the array's range locks do.
    */
   WriteCoherenceMode coherence() {
     return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC

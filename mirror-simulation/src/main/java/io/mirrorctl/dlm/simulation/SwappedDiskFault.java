@@ -12,19 +12,22 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A fault in which a disk's server goes down, a different disk then responds at its address, and
- * finally the correct disk returns. Requests of the nodes wait until the nodes have admitted a
- * disk.
+ * A simulated fault that temporarily swaps a member disk for a different disk. First the member's
+ * server goes down, then a different disk responds at the same address, and finally the correct
+ * disk returns. A node's requests wait until the node has accepted a disk as the member.
  *
- * <p>No node may mistake the other disk for the member, or the member for another disk.
+ * <p>No node may mistake the substitute disk for the member, or the member for another disk.
  */
 final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
-  /** The time after which the trace counters on the members reflect all earlier writes. */
+  /**
+   * The time that the members' traces (rollback detection counters) need to reflect all earlier
+   * writes.
+   */
   private static final Duration OLD = Duration.ofSeconds(4);
 
-  /** The time after which a member that is about to be failed has been excluded. */
+  /** The time that the array needs to finish excluding a member that is about to be failed. */
   private static final Duration SETTLED = Duration.ofSeconds(2);
 
   private final SimulatedCluster world;
@@ -89,8 +92,8 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Starts the outage. Only one disk is down at a time, because the other disks are needed to
-   * detect that a returning disk lacks writes.
+   * Starts the outage. Only one disk is down at a time, because a node needs the other disks to
+   * detect that a returning disk has missed writes.
    */
   private void startOutage() {
     if (world.isCalm()) {
@@ -134,8 +137,9 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Checks that a node admitted a wrong disk only in place of an excluded member. The disk of an
-   * excluded member may return in any state, because that member is then rebuilt.
+   * Checks that the member is excluded from the array after a node has accepted a wrong disk for
+   * that member. An excluded member's disk may return in any state, because the array rebuilds the
+   * disk.
    */
   private void checkMemberIsExcluded(SimulatedHost.Life life) {
     boolean isUsed =

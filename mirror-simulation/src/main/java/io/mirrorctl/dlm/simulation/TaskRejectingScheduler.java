@@ -6,8 +6,8 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A timer without a thread that rejects every task, because a simulated node must schedule delayed
- * work on its loop.
+ * A timer that has no thread and rejects every task. A simulated node must schedule delayed work on
+ * its event loop instead.
  */
 final class TaskRejectingScheduler extends ScheduledThreadPoolExecutor {
   private final String node;

@@ -6,15 +6,15 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The runner of whole-cluster simulations, each of which is determined by a seed. Nodes with the
- * production code, disks, servers and clients all run in one thread and in virtual time, and faults
- * are injected at critical moments. Several runs may execute concurrently if the nodes do not log,
- * because a logger has a lock that all runs would share.
+ * A runner for whole-cluster simulations. A seed determines each run. The nodes run the production
+ * code. Nodes, disks, servers and clients all run in one thread and in virtual time, and the runner
+ * injects faults at critical points. Several runs may execute concurrently if the nodes do not log;
+ * with logging, all runs would share the logger's lock.
  *
  * <p>A seed produces the same run in every process. The production code must therefore not depend
  * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
- * not override {@code hashCode}. All waits in the production code must take their time from {@link
- * io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
+ * not override {@code hashCode}. Every wait in the production code must use {@link
+ * io.mirrorctl.core.env.Env} as its time source. No thread may wait while holding a monitor.
  */
 public final class WholeClusterSimulation {
   private WholeClusterSimulation() {}
@@ -25,7 +25,7 @@ public final class WholeClusterSimulation {
    * @param profile the scenario of the run
    * @param steps the number of events that were executed
    * @param time the virtual time that the run took
-   * @param hash a hash of the trace, which is equal for identical runs
+   * @param hash a hash of the run's event log; identical runs have the same hash
    * @param finding the violation that the run found, if any
    */
   public record RunResult(
@@ -43,7 +43,7 @@ public final class WholeClusterSimulation {
     return run(profile, simulation, SimulationEventTrace.hashOnly(simulation));
   }
 
-  /** Runs one simulation and passes a line of text for each traced event to the reader. */
+  /** Runs one simulation and passes each logged event to {@code reader} as a line of text. */
   public static RunResult run(SimulationProfile profile, long seed, Consumer<String> reader) {
     var simulation = new Simulation(seed);
     return run(profile, simulation, SimulationEventTrace.readBy(simulation, reader));

@@ -30,8 +30,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
 
   /**
    * Returns the names under which the array knows the given disks. The user may have typed another
-   * path for the same disk, such as one from the kernel log or a by-id directory. A disk that is
-   * not in the array keeps the name that was typed.
+   * path for the same disk, such as one from the kernel log or a by-id directory. For a disk that
+   * is not in the array, the typed name is returned unchanged.
    */
   final List<String> resolveMemberNames(Console console, String... typed)
       throws IOException, InterruptedException {
@@ -49,8 +49,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
   }
 
   /**
-   * Sends the request, and shows the progress of the node's copy or comparison while waiting for
-   * the response.
+   * Sends the request and waits for the response. During the wait, this method shows the progress
+   * of the node's copy or comparison.
    */
   final <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {

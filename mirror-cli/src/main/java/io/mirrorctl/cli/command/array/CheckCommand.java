@@ -173,8 +173,8 @@ public final class CheckCommand extends NodeSubcommand {
   }
 
   /**
-   * Runs the check with the request that older nodes understand, because the monthly check may run
-   * between an upgrade and the restart of the node.
+   * Runs the check with a request type that older nodes understand. The node may still run the old
+   * release, because the monthly check can start between an upgrade and the node's restart.
    */
   private ScrubResult scrub(Console console, NodeRequest.Scrub request)
       throws IOException, InterruptedException {

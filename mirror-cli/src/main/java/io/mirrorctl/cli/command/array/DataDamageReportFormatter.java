@@ -14,7 +14,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 
-/** Formats an array's recorded findings, with advice. */
+/**
+ * A formatter for the data damage that has been recorded for an array. The output includes advice.
+ */
 final class DataDamageReportFormatter {
   private DataDamageReportFormatter() {}
 
@@ -143,8 +145,8 @@ final class DataDamageReportFormatter {
   }
 
   /**
-   * Returns whether the report justifies exit status 1. Uncertain sectors alone do not count as a
-   * fault.
+   * Returns whether the report justifies exit status 1. Sectors whose correct copy is merely
+   * uncertain do not count as a fault.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

@@ -31,8 +31,8 @@ public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
   /**
-   * A size without a unit that shrinks the array by more than this factor is refused even with
-   * --force.
+   * The largest factor by which a size without a unit may shrink the array. A larger shrink is
+   * refused even with --force.
    */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
 
@@ -198,9 +198,9 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   /**
-   * Rejects a shrink whose size has no unit. Such a shrink is probably a mistake, because mdadm
-   * reads a size without a unit as KiB. The error message must therefore not suggest {@code
-   * --force}.
+   * Rejects a request to shrink the array if the new size has no unit. A missing unit is probably a
+   * mistake, because mdadm reads a size without a unit as KiB. The error message must therefore not
+   * suggest {@code --force}.
    */
   private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
     String typed = command.findOption("--size").originalStringValues().getLast().strip();

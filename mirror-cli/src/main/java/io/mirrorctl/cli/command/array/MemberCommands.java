@@ -35,8 +35,9 @@ public final class MemberCommands {
     }
 
     /**
-     * Returns the disk given on the command line. If the argument is one of mdadm's keywords {@code
-     * failed} and {@code faulty}, and no member has that name, returns all faulty members instead.
+     * Returns the disk given on the command line. As in mdadm, the keywords {@code failed} and
+     * {@code faulty} select all faulty members instead, unless a member has the keyword as its
+     * name.
      */
     final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
       String named = disk(console);

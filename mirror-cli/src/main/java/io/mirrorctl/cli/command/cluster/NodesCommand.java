@@ -170,7 +170,8 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   /**
-   * An alias that keeps {@code members}, the earlier name of the {@code nodes} command, working.
+   * The {@code members} command, which is an alias for {@code nodes}. The alias keeps the command's
+   * earlier name working.
    */
   @Command(
       name = "members",

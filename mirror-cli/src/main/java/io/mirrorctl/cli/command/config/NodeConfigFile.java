@@ -52,8 +52,8 @@ public record NodeConfigFile(
       ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
 
   /**
-   * The options that locate ZooKeeper. If any of these options is on the command line, all of them
-   * are ignored in the file.
+   * The options that locate ZooKeeper. If the command line has any of these options, the
+   * configuration file's values for all of them are ignored.
    */
   private static final ImmutableSet<String> ZOOKEEPER_LOCATION_OPTIONS =
       ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
@@ -195,10 +195,10 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns a warning for each given array whose entry has no {@code coherent} key, because a user
-   * may expect {@code --coherent} to apply to it. {@code --coherent} does not apply to arrays in
-   * the configuration file. Nodes of earlier releases ignore the option for such arrays, and all
-   * nodes must use the same setting.
+   * Returns a warning for each given array whose entry has no {@code coherent} key. A user may
+   * expect {@code --coherent} to apply to the array, but the option does not apply to arrays in the
+   * configuration file. Nodes of earlier releases ignore {@code --coherent} for arrays in the file,
+   * and all nodes must use the same setting.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()
@@ -209,7 +209,10 @@ public record NodeConfigFile(
         .toList();
   }
 
-  /** Appends to a message the file locations of the options that the message mentions. */
+  /**
+   * Returns the message with locations appended. For each option that the message mentions, the
+   * location says where the configuration file sets that option.
+   */
   public String withLocations(String message) {
     String places =
         settings.stream()

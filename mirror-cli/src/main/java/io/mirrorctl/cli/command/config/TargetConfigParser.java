@@ -115,10 +115,11 @@ public final class TargetConfigParser {
   }
 
   /**
-   * Returns the target change that a command would make for one item of a LUN or initiator list.
+   * Converts one item of a LUN or initiator list into the target change that the equivalent command
+   * would make.
    *
    * @param what the key whose value becomes the command's second parameter, after the target name.
-   *     If the item is a scalar, the item itself is that parameter.
+   *     If the item is a scalar, the item itself becomes the second parameter.
    */
   private static TargetChangeRequest change(
       TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)

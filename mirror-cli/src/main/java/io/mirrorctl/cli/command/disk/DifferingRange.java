@@ -7,12 +7,13 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * A range of array sectors in which the members differ or cannot all be read. The grouping of
- * members by content is the same throughout the range.
+ * A range of array sectors in which the members differ or cannot all be read. Members with
+ * identical content form a group, and the groups are the same throughout the range.
  *
  * @param sectors the array sectors
- * @param groups for each member, the index of the first member with the same content (possibly its
- *     own index), or {@link #NOT_READABLE} or {@link #BAD_BLOCK} if its content is unknown
+ * @param groups the group of each member. A group is identified by the index of its first member.
+ *     The value is {@link #NOT_READABLE} or {@link #BAD_BLOCK} if the member's content could not be
+ *     determined
  */
 record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
   /** Indicates that the member returned a read error. */

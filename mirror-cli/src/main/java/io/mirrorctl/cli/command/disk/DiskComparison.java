@@ -19,9 +19,10 @@ import java.util.concurrent.Executor;
 import java.util.function.LongConsumer;
 
 /**
- * Compares the data areas of members byte by byte. All members are read concurrently, several
- * pieces ahead of the comparison. Ranges that all members report as zeroes are skipped. Sectors
- * that a member cannot read are reported, and the comparison continues.
+ * A byte-by-byte comparison of the members' data areas. All members are read concurrently, and the
+ * reads run several pieces ahead of the comparison. The comparison skips a range if all members
+ * report the range as zeroes. If a member cannot read a sector, the comparison reports the sector
+ * and continues.
  */
 final class DiskComparison {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;

@@ -54,7 +54,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
     };
   }
 
-  /** Adds all slots to the report, and returns the problem of the first slot that has one. */
+  /** Adds all bitmap slots to the report, and returns the first problem found in a slot. */
   private static Optional<String> addSlots(
       BlockDevice device, MemberMetadata metadata, CommandOutputReport.Builder report)
       throws IOException {

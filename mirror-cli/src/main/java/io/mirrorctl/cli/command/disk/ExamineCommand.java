@@ -90,8 +90,8 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Adds the state of the array's data checksums as this member records it. mdadm does not show
-   * checksums.
+   * Adds the state of the array's data checksums to the report, as recorded on this member. mdadm
+   * does not show checksums.
    */
   private static void addChecksums(
       BlockDevice device,
@@ -150,8 +150,8 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Adds the ownership records (claims), which name the nodes that use or have used the array.
-   * mdadm does not show them.
+   * Adds the ownership records (claims) to the report. The records name the nodes that use or have
+   * used the array. mdadm does not show ownership records.
    */
   private static void addClaims(
       BlockDevice device, MemberMetadata metadata, UUID array, CommandOutputReport.Builder report)

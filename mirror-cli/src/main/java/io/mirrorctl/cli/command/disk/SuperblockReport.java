@@ -23,8 +23,8 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * Formats a superblock. The human-readable output follows {@code mdadm --examine}. The
- * machine-readable output has every field with the name and unit that it has in md_p.h.
+ * A formatter for superblocks. The human-readable output follows {@code mdadm --examine}. The
+ * machine-readable output contains every field, with the names and units from md_p.h.
  */
 final class SuperblockReport {
   private static final DateTimeFormatter TIME =
@@ -237,9 +237,10 @@ final class SuperblockReport {
   }
 
   /**
-   * Describes the unused space between the superblock area and the data, and after the data. The
-   * calculation follows mdadm: the first 36 KiB after the superblock are never free, and only one
-   * bitmap slot is counted, with its offset measured from the start of the disk.
+   * Describes the unused space before and after the data area. The space before the data starts at
+   * the end of the superblock area. As in mdadm, the first 36 KiB after the superblock never count
+   * as free. Also as in mdadm, only one bitmap slot is counted, and the slot's offset is measured
+   * from the start of the disk.
    */
   private String unusedSpace() {
     long used = s.superOffset() + 72;

@@ -7,7 +7,10 @@ import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.time.Duration;
 
-/** Stops a node or disk server after the attachments of its host have written back their data. */
+/**
+ * The orderly shutdown of a node or disk server. The server stops only after the arrays attached on
+ * the same host have written back their data.
+ */
 final class GracefulServerShutdown {
   /**
    * The time limit for closing the server, after which the server counts as hung. A fixed limit is
@@ -23,7 +26,8 @@ final class GracefulServerShutdown {
   }
 
   /**
-   * Works like {@link #stop(Closeable, Console)}, and runs a handover before closing the server.
+   * Closes the server and exits like {@link #stop(Closeable, Console)}, but runs the given handover
+   * action first.
    */
   static void stop(Closeable server, Runnable handover, Console console) {
     Env env = Env.system();

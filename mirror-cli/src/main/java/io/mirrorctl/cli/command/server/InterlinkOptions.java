@@ -8,8 +8,8 @@ import java.util.stream.Stream;
 import picocli.CommandLine.Option;
 
 /**
- * The options for the interlink between this node and the other node that serves the same iSCSI
- * targets.
+ * The options for the interlink, which is the connection between two nodes that serve the same
+ * iSCSI targets.
  */
 final class InterlinkOptions {
   @Option(

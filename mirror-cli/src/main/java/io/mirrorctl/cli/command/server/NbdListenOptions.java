@@ -114,7 +114,7 @@ final class NbdListenOptions {
     }
   }
 
-  /** Warns about each address at which other hosts can read and write without TLS. */
+  /** Prints a warning for each listen address that lets other hosts read and write without TLS. */
   static void warn(
       List<Endpoint> addresses, NbdTls tls, List<AddressRange> allowed, Console console) {
     boolean onlyThisHost =
@@ -138,7 +138,7 @@ final class NbdListenOptions {
                 who));
   }
 
-  /** Warns about each portal at which any other host can try to log in. */
+  /** Prints a warning for each iSCSI portal that accepts login attempts from any other host. */
   static void warnOfPortals(
       List<Endpoint.Tcp> portals, List<AddressRange> allowed, Console console) {
     if (!allowed.isEmpty()) {

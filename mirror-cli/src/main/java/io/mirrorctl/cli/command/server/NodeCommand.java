@@ -200,8 +200,8 @@ public final class NodeCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the configuration from the command line, using the file for the options that the
-   * command line omits.
+   * Returns the configuration from the command line. Options that the command line omits are taken
+   * from the configuration file.
    */
   private NodeConfig config(Path path, Console console) throws IOException {
     NodeConfigFile file = NodeConfigFile.read(path, spec());
@@ -263,8 +263,8 @@ public final class NodeCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the file that records the node's disks. If several nodes have the same name, the last
-   * writer wins; the contents are verified before they are trusted.
+   * Returns the file that records the node's disks. Nodes with the same name share the file, and
+   * the last writer wins. The file's contents are verified before use.
    */
   private static Path lastDisks(String node) throws CommandException {
     Path file = ofNode("nodes", node);

@@ -20,10 +20,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The manager of this process's node, from the node's start until the signal that terminates the
- * process. If a signal arrives during startup, the node finishes the array that it is assembling
- * and then stops. The assembly may depend on other nodes and never complete, so the wait for it has
- * a timeout.
+ * The manager that runs the node in this process, from startup until a signal terminates the
+ * process. If a signal arrives during startup, the node finishes assembling the current array and
+ * then stops. The assembly may depend on other nodes and may never complete, so the manager waits
+ * only for a limited time.
  */
 final class NodeLifecycle {
   private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());

@@ -147,8 +147,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Returns the default state file of a disk. The state of a regular file is stored next to it and
-   * needs no state directory.
+   * Returns the default state file of a disk. If the disk is a regular file, the state file is
+   * stored next to the disk, and no state directory is needed.
    */
   static Path stateOf(Path typed) throws CommandException {
     Path path = real(typed);

@@ -29,7 +29,8 @@ final class StateDirectory {
 
   /**
    * Returns the state directory that is actually in use. Container images of earlier releases used
-   * {@code ours} as the home directory, and stored the state in a subdirectory of it.
+   * the directory {@code ours} as the home directory, so their state is in a subdirectory of {@code
+   * ours}.
    */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");

@@ -25,9 +25,9 @@ import picocli.CommandLine.Parameters;
     })
 public final class ZooKeeperCommand extends Subcommand {
   /**
-   * How long the command waits for the server to join a majority before reporting that it is ready.
-   * The wait lets a rolling restart proceed one server at a time, and the limit keeps the first
-   * host's boot from blocking.
+   * How long the command waits for the ZooKeeper server to join a quorum before the command reports
+   * readiness. The wait lets a rolling restart proceed one server at a time. The time limit
+   * prevents the first host from hanging at boot.
    */
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 

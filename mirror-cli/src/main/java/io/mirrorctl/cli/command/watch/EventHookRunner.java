@@ -21,11 +21,11 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A runner that executes a shell command for each event, one at a time and in order, with the event
- * on the command's standard input. Commands run asynchronously, because a node disconnects a
- * listener that blocks its event stream. When the queue is full, further events are only counted,
- * and a separate event reports their number to the command. A command's failure is reported and has
- * no other effect.
+ * A runner that executes a shell command for each event. The commands run one at a time and in
+ * order, and each command receives its event on standard input. Commands run asynchronously,
+ * because a node disconnects a listener that blocks the event stream. When the queue is full, the
+ * runner drops and counts further events. A separate event later reports the number of dropped
+ * events to the command. A command's failure is reported and has no other effect.
  *
  * <p>Threading: thread-safe.
  */
@@ -167,8 +167,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Kills the command and its descendants if it is still running. The background processes of a
-   * command that has exited are left alone.
+   * Kills a command that is still running, together with its descendants. If the command has
+   * already exited, its background processes keep running.
    */
   private static void kill(Process process) {
     if (process.isAlive()) {

@@ -109,9 +109,9 @@ public final class MonitorCommand extends NodeSubcommand {
             if (told.isNew(event)) {
               deliver(event, console, commands);
             }
-            if (commands
-                == null) { // Check the output only if there is no hook, because a hook is useful
-                           // even if no process reads the output.
+            // Check the output only if there is no hook, because a hook is useful even if no
+            // process reads the output.
+            if (commands == null) {
               console.checkOutputWritten();
             }
           };
@@ -232,7 +232,10 @@ public final class MonitorCommand extends NodeSubcommand {
    * <p>Threading: not thread-safe.
    */
   static final class ReportedProblems {
-    /** The events after which an array may develop the same problem again. */
+    /**
+     * The events that reset an array's reported problems, because the same problems may occur again
+     * afterwards.
+     */
     private static final Set<String> RESET_EVENTS =
         Set.of("member-in-sync", "member-removed", "array-stopped");
 
@@ -240,7 +243,10 @@ public final class MonitorCommand extends NodeSubcommand {
 
     private record ProblemKey(String event, String array, String disk, String node, String code) {}
 
-    /** Returns the problem code that begins the message of a generic problem event. */
+    /**
+     * Returns the problem code from a generic problem event. The code is at the start of the
+     * event's message.
+     */
     private static String code(NodeEvent event) {
       return event.event().startsWith("problem-") ? event.message().split(" ", 2)[0] : "";
     }

@@ -94,7 +94,8 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   /**
-   * Handles the end of the event stream. A node that still responds has merely dropped this client.
+   * Handles the end of the event stream. If the node still responds, the node is alive and has only
+   * disconnected this client.
    */
   void disconnected() {
     synchronized (this) {

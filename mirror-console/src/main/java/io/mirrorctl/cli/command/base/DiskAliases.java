@@ -17,7 +17,8 @@ import java.util.function.Supplier;
 import java.util.regex.Pattern;
 
 /**
- * A resolver for the short names {@code NODE:EXPORT} of disk servers, which queries the local node.
+ * A resolver for disk aliases of the form {@code NODE:EXPORT}, which are short names for the
+ * exports of disk servers. The resolver queries the local node.
  */
 final class DiskAliases {
   private static final Pattern ALIAS = Pattern.compile("[^/:]+:[^/:]+");
@@ -37,9 +38,10 @@ final class DiskAliases {
   }
 
   /**
-   * Returns the URL for a short name, and any other text unchanged.
+   * Converts a disk's short name to a URL. Any other text is returned unchanged.
    *
-   * @throws IllegalArgumentException if the cluster has disk servers, but not this one
+   * @throws IllegalArgumentException if the cluster has disk servers, but none matches the short
+   *     name
    */
   String resolve(String typed) {
     Map<String, String> disks =

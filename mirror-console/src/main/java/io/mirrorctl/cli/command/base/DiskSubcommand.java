@@ -36,8 +36,9 @@ public abstract class DiskSubcommand extends Subcommand {
   private Optional<Path> key;
 
   /**
-   * Returns an opener for disks that uses the certificates from the command line. If none are given
-   * and a disk has a short name, the opener uses the local node's certificates.
+   * Returns a disk opener that uses the certificates from the command line. If the command line
+   * gives no certificates and a disk has a short name, the opener uses the local node's
+   * certificates.
    */
   protected final DiskOpener disks() throws IOException {
     NbdClientTls given = diskTls();

@@ -9,7 +9,7 @@ import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.ParseResult;
 import picocli.CommandLine.Spec;
 
-/** The base class of commands that group subcommands, all of which send requests to a node. */
+/** The base class of command groups whose subcommands all send requests to a node. */
 public abstract class NodeRequestCommandGroup implements Callable<Integer> {
   private static final String NAME = "--socket";
 

@@ -34,8 +34,8 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Extends the stop timeout while the shutdown is making progress, so that the service manager
-   * does not kill this process.
+   * Extends the stop timeout for as long as the shutdown makes progress, so that the service
+   * manager does not kill this process.
    */
   public static Future<?> extendStopTimeout(BooleanSupplier advancing) {
     return SystemdNotifier.ofEnvironment()
@@ -67,17 +67,17 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Exits immediately with the given status. Without this call, a process that a signal terminates
-   * would exit with the signal's status, as if it had been killed.
+   * Exits immediately with the given status. Without this call, a process that is stopped by a
+   * signal would exit with the signal's status and appear to have been killed.
    */
   public static void halt(int status) {
     Runtime.getRuntime().halt(status);
   }
 
   /**
-   * Makes a class loader open all its JAR files, which the loader then keeps open. Java normally
-   * opens a JAR file only when it first needs a class from that file, and by then an upgrade may
-   * have removed the file.
+   * Makes a class loader open all its JAR files and keep the files open. Java normally opens a JAR
+   * file only when a class from that file is first needed. An upgrade may remove the file before
+   * the class is needed.
    */
   static void openJars(ClassLoader classes) {
     long _ = classes.resources("in none of them").count(); // The search opens every file.

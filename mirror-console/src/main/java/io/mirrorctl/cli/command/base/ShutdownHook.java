@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.base;
 
 /**
- * A JVM shutdown hook that runs an action if a signal terminates this process before the hook is
- * closed.
+ * A JVM shutdown hook that runs an action if a signal terminates this process. The action does not
+ * run if the hook has already been closed.
  */
 public final class ShutdownHook implements AutoCloseable {
   private final Thread thread;

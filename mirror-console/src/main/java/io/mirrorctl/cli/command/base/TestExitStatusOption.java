@@ -8,9 +8,9 @@ import java.io.IOException;
 import picocli.CommandLine.Option;
 
 /**
- * The {@code --test} option of commands that check a state. Without this option, such a command
- * exits with status 1 both for a problem and for a check that could not be performed, as in the
- * first release.
+ * The {@code --test} option of commands that check a state. Without {@code --test}, a checking
+ * command exits with status 1 in two cases: the check found a problem, or the check could not be
+ * performed. The first release used status 1 for both cases too.
  */
 public final class TestExitStatusOption {
   @Option(
@@ -26,7 +26,10 @@ public final class TestExitStatusOption {
     ExitCode check(Console console) throws IOException, InterruptedException;
   }
 
-  /** Returns whether the exit status must distinguish a problem from a failure to check. */
+  /**
+   * Returns whether the command must use different exit statuses when it finds a problem and when
+   * it cannot perform the check.
+   */
   public boolean isGiven() {
     return given;
   }

@@ -14,16 +14,16 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that shows the user what a node is waiting for while the node runs a command. The first
- * note appears after two seconds, and another appears whenever the reason changes. The caller must
+ * A monitor that shows the user why a command is waiting on a node. The monitor prints the first
+ * note after two seconds, and prints another note whenever the reason changes. The caller must
  * close the monitor when the node has responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
   private static final int SECONDS = 2;
 
   /**
-   * The number of seconds after which a node that has not responded to the query counts as
-   * unresponsive.
+   * The timeout for the node's response to a query, in seconds. After the timeout, the node counts
+   * as unresponsive.
    */
   private static final int SILENT_SECONDS = 5;
 

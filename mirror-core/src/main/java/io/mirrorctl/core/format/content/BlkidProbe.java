@@ -34,9 +34,9 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Signature types that must predate a valid md superblock on the same disk; see {@link
-   * DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could
-   * match by coincidence.
+   * Signature types that are known to be older than the md superblock if the disk has a valid one;
+   * see {@link DiskContentSignature#takesSector8}. Some of these signatures have only two bytes,
+   * and could match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(
@@ -80,7 +80,10 @@ final class BlkidProbe {
     return find(UnusedMemberRanges.ofDisk(reader.deviceSectors()), reader, LOOSE);
   }
 
-  /** Like {@link #find(AlignedReader)}, but ignores ext2, ext3 and ext4. */
+  /**
+   * Returns the first signature on a disk like {@link #find(AlignedReader)}, but ignores ext2, ext3
+   * and ext4.
+   */
   static Optional<String> findBesideExt(AlignedReader reader) throws IOException {
     return find(
         UnusedMemberRanges.ofDisk(reader.deviceSectors()),
@@ -89,7 +92,8 @@ final class BlkidProbe {
   }
 
   /**
-   * Returns a signature in a member's unused ranges that may be newer than the member's superblock.
+   * Searches a member's unused ranges, and returns a signature that may be newer than the member's
+   * superblock.
    */
   static Optional<String> findBesideSuperblock(UnusedMemberRanges free, AlignedReader reader)
       throws IOException {

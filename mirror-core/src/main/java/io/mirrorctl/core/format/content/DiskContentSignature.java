@@ -20,8 +20,8 @@ import java.util.function.Predicate;
  * @param offset the offset from the start of the device, or from its end if negative
  * @param bytes the signature, with one byte per char
  * @param takesSector8 whether a program that writes this signature also overwrites sector 8, where
- *     a version 1.2 superblock is stored. If so, a valid superblock on the same disk must be newer
- *     than the signature
+ *     a version 1.2 superblock is stored. If sector 8 is overwritten, a valid superblock on the
+ *     same disk must be newer than the signature
  */
 record DiskContentSignature(String what, long offset, String bytes, boolean takesSector8) {
   private static final String LVM = "an LVM physical volume";
@@ -96,9 +96,11 @@ record DiskContentSignature(String what, long offset, String bytes, boolean take
   }
 
   /**
-   * Returns the signatures that are present on a device, in the order of the table.
+   * Returns the signatures that are present on a device, in the order in which this class lists
+   * them.
    *
-   * @param counts selects the signatures to search for, by the sectors that they occupy
+   * @param counts receives the sectors of a signature, and returns whether to search for that
+   *     signature
    */
   static ImmutableList<DiskContentSignature> find(
       AlignedReader reader, Predicate<SectorRange> counts) throws IOException {

@@ -13,16 +13,17 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects whether a former member disk may have been reused for something else, such as a partition
- * table or a storage pool. Creating these often leaves the version 1.2 superblock intact, although
- * the superblock is then obsolete.
+ * A detector of former member disks that may have been reused for something else, such as a
+ * partition table or a storage pool. Reusing a disk often leaves the obsolete version 1.2
+ * superblock intact.
  *
- * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the
- * gap before the data, and the space after the data. Anything within the data area belongs to the
- * array. A format that would have overwritten the superblock must be older than the superblock, and
- * is ignored. A pool that was last written before the array was created is also ignored. An MBR
- * counts as reuse unless the contents of its partitions show that the MBR is older than the array;
- * see {@link StaleMbrDetector}.
+ * <p>The detector examines only the areas that md does not write: the 4096 bytes before the
+ * superblock, the gap before the data, and the space after the data. Anything within the data area
+ * belongs to the array. Some formats overwrite the superblock when they are created. If the
+ * superblock is intact, the signature of an overwriting format must be older, so the detector
+ * ignores that signature. The detector also ignores a storage pool whose last write predates the
+ * array. An MBR counts as reuse unless the contents of its partitions show that the MBR is older
+ * than the array; see {@link StaleMbrDetector}.
  */
 public final class DiskReuseDetector {
   private static final SectorRange SUPERBLOCK =
@@ -77,8 +78,8 @@ public final class DiskReuseDetector {
   }
 
   /**
-   * Finds the superblock of another array, stored at a different location, that was updated more
-   * recently than the member's superblock.
+   * Searches the disk for a newer superblock of another array. The other superblock must be at a
+   * different location and must have a later update time than the member's superblock.
    */
   private static Optional<String> findArray(AlignedReader reader, Superblock member)
       throws IOException {
@@ -102,8 +103,9 @@ public final class DiskReuseDetector {
   }
 
   /**
-   * Like {@link #erase}, for a disk that is about to become a member with its data at the given
-   * sector. Must be called before anything is written to the disk.
+   * Erases signs of reuse like {@link #erase}, on a disk that is about to become a member. The new
+   * member's data will start at sector {@code dataOffset}. Call this method before anything is
+   * written to the disk.
    */
   public static void eraseBefore(BlockDevice device, long dataOffset) throws IOException {
     UnusedMemberRanges.before(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES)

@@ -42,8 +42,8 @@ public final class ExistingDataDetector {
 
   /**
    * Describes the device's contents like {@link #find}, for a disk that may be a complete or partly
-   * initialized member of an array. The array itself is not reported, but any sign that the disk
-   * has since been reused is.
+   * initialized member of an array. The result omits the array itself, but includes any sign that
+   * the disk was reused later.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -87,9 +87,10 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Returns whether the disk is a former member whose superblock was deliberately zeroed, or was
-   * being prepared as a member. Such a disk has a bitmap after the superblock's location or, if the
-   * array had no bitmap, an empty bad-block log.
+   * Returns whether the disk has leftover member metadata but no superblock. Leftovers occur if the
+   * superblock was deliberately zeroed, or if the disk was being prepared as a member. The method
+   * looks for a bitmap after the superblock's location. If the array had no bitmap, the leftover is
+   * an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

@@ -25,9 +25,9 @@ final class MbrPartitions {
   }
 
   /**
-   * Returns the partitions' ranges, limited to the device. An MBR counts in the logical blocks of
-   * the disk on which it was created, but does not record their size. Both common block sizes are
-   * therefore tried.
+   * Returns the partitions' ranges, clipped to the device's size. An MBR gives positions in logical
+   * blocks, but does not record the block size of the disk on which it was created. This method
+   * therefore tries both common block sizes.
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();
@@ -52,8 +52,8 @@ final class MbrPartitions {
   }
 
   /**
-   * Follows the chain of tables, each of which has one partition and the location of the next
-   * table.
+   * Adds the logical partitions by following the chain of tables in an extended partition. Each
+   * table describes one partition and points to the next table.
    */
   private void addLogical(long extended) throws IOException {
     long at = extended;

@@ -46,8 +46,8 @@ final class PartitionTables {
 
   /**
    * Returns a description of a partition table that may be newer than the version 1.2 superblock on
-   * the same device. A GPT overlaps the superblock's location, so an older GPT is no longer intact.
-   * The age of an MBR is inferred from its partitions.
+   * the same device. Writing the superblock damages an existing GPT, so an intact GPT cannot be
+   * older than the superblock. The age of an MBR is inferred from its partitions.
    */
   static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
       throws IOException {

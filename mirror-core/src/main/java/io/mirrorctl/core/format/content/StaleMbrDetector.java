@@ -12,29 +12,34 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * Decides whether an MBR was on a disk before the disk became a member, from the contents at the
- * start of its partitions. The MBR is obsolete if none of its partitions can have been used since
- * the disk joined the array. A partition counts as unused if it has no recognized contents, a file
- * system that is older than the array, or a file system that was created inside the array. Contents
- * without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer.
- * {@link PartitionDataOwnershipChecker} evaluates unrecognized data.
+ * A detector of MBRs that were already on a disk before the disk became a member. The detector
+ * examines the contents at the start of each partition. The MBR is obsolete if all of its
+ * partitions have certainly been unused since the disk joined the array. A partition counts as
+ * unused if it has no recognized contents. A partition also counts as unused if its file system is
+ * older than the array or was created inside the array. Contents without a timestamp may be newer
+ * than the array. If a clock was wrong, any contents may be newer than the array. {@link
+ * PartitionDataOwnershipChecker} evaluates unrecognized data.
  *
- * <p>A partition often has the same start and length as the array's data. A file system in such a
- * partition belongs to the array in only two cases. In the first case, the array was updated after
- * the file system was created, which rules out a partition that was created later. In the second
- * case, the file system is too large for the partition.
+ * <p>A partition often has the same start and length as the array's data. When the two coincide, a
+ * file system in the partition belongs to the array only if one of the following is true:
  *
- * <p>On most disks of Linux arrays, a partition begins well before the array's data. If the
- * beginning of such a partition is blank, the partition has not been used, and the data that
- * follows belongs to the array.
+ * <ul>
+ *   <li>The array was updated after the file system was created, so the partition cannot have been
+ *       created later.
+ *   <li>The file system is too large for the partition.
+ * </ul>
+ *
+ * <p>On most disks of Linux arrays, a partition begins well before the array's data. If a partition
+ * is blank before the array's data, the partition has not been used, and the rest of its contents
+ * belong to the array.
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
   /**
-   * The size, in sectors, of the area at the start of a partition in which every format writes
-   * something.
+   * The number of sectors at the start of a partition that are enough to detect use. Every format
+   * writes something within these sectors.
    */
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
@@ -76,8 +81,8 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether a partition is blank at both ends, or at its beginning if the array's data
-   * starts later.
+   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
+   * partition that starts before the array's data is also unused if its beginning is blank.
    */
   private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
     long ownSectors = member.dataOffset() - place.start();
@@ -121,10 +126,10 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether the file system can only have been used through the array. The file system may
-   * have been written after the array's last update if both were in use until a crash. Such a file
-   * system is still marked as mounted, whereas a user who mounted the partition to rescue the data
-   * would have unmounted it.
+   * Returns whether the file system was certainly used only through the array. If the array and the
+   * file system were in use until a crash, the file system's last write may be later than the
+   * array's last update. After a crash, the file system is still marked as mounted. In contrast, a
+   * user who mounts the partition directly to rescue the data unmounts it afterwards.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

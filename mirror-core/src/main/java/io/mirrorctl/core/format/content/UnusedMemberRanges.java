@@ -19,8 +19,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The ranges near both ends of a disk in which a member stores neither metadata nor data. Any other
- * software that reused the disk would have left its signature in these ranges.
+ * The ranges near both ends of a disk in which a member stores neither metadata nor data. If other
+ * software has reused the disk, its signature is in these ranges.
  *
  * @param ranges the ranges in their order on the disk
  */

@@ -27,9 +27,9 @@ final class VolumeManagerLabels {
   private VolumeManagerLabels() {}
 
   /**
-   * Returns when a member of a ZFS pool was last written, in seconds since 1970, according to the
-   * labels at the start of the device. Returns 0 if the labels give no time, or empty if there are
-   * no labels.
+   * Returns the time of the last write to a ZFS pool member, in seconds since 1970. The time is
+   * read from the labels at the start of the device. Returns 0 if the labels give no time, or empty
+   * if there are no labels.
    *
    * @param looked the ranges in which labels are considered
    */
@@ -52,8 +52,9 @@ final class VolumeManagerLabels {
   }
 
   /**
-   * Returns whether the LVM label in the given sector points to volume group metadata that overlaps
-   * the given range. The range is one that something other than LVM now occupies.
+   * Returns whether an LVM volume group's metadata overlaps the given range. The LVM label in the
+   * given sector supplies the location of the metadata. The caller passes a range that now holds
+   * non-LVM data.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -24,9 +24,10 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * A detector for clustered arrays on other nodes that have the same name as a different array on
- * this node. A client that fails over between such nodes would see different data. To allow the
- * comparison, each cluster node records the arrays that it runs (docs/reference/formats.md,
+ * A detector for array name conflicts in a cluster. A conflict exists if another node runs a
+ * clustered array under a name that this node uses for a different array. If a client failed over
+ * between two nodes with conflicting names, it would see different data. Each cluster node records
+ * the arrays that it runs, so that the nodes can compare names (docs/reference/formats.md,
  * Records). Nodes of the first release do not record their arrays.
  *
  * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
@@ -86,9 +87,8 @@ final class ArrayNameConflictDetector {
         due.set(false);
         try {
           checkConflicts(membership.node());
-        } catch (
-            IOException
-                e) { // The node is out of the cluster. The check runs again when an array restarts.
+        } catch (IOException e) {
+          // The node is out of the cluster. The check runs again when an array restarts.
           LOG.log(
               Level.DEBUG, "cannot read the array lists of the other nodes: {0}", e.getMessage());
         }

@@ -67,7 +67,10 @@ public final class ArrayScanner {
   /** The configured arrays that have not been in use since the node started. */
   private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
 
-  /** Remembered arrays, which are started like configured ones. */
+  /**
+   * The remembered arrays, which were recorded for automatic start. The node starts these arrays in
+   * the same way as configured arrays.
+   */
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
   /**
@@ -152,8 +155,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Returns the configured arrays with the options that apply to an automatic start now. During the
-   * startup grace period, a writable array requires all its disks.
+   * Returns the configured arrays, each with the options that currently apply to an automatic
+   * start. During the startup grace period, a writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return expectsDisks()
@@ -318,8 +321,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Tries a degraded start of an array that the node is waiting for, after the normal start has
-   * failed for the given reason.
+   * Tries a degraded start of an array that the node is waiting for. Called after the normal start
+   * has failed for the given reason.
    */
   private DiskScanResult.Entry startDegraded(
       AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {

@@ -204,9 +204,9 @@ public final class ArrayStarter {
         request.coherent() ? WriteCoherenceMode.RANGE_LOCKS : WriteCoherenceMode.CLIENTS,
         announced ->
             announcements.find(
-                announced, // The node that is adding the disk has already checked the disk server
-                // named in its announcement.
-                disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
+                // The node that is adding the disk has already checked the disk server named in its
+                // announcement.
+                announced, disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
         new ClusterNode.Start(degraded.witness(), mode == DegradedStartMode.PROVEN_DEGRADED));
   }
 

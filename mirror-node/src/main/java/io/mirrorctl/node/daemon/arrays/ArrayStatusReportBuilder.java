@@ -32,8 +32,8 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the current details of an array.
    *
-   * @param gap a notice that the node's configuration is not sufficient to find the array again in
-   *     its current state, if that is the case
+   * @param gap a notice to include if the node's configuration is not sufficient to find the array
+   *     again in its current state
    */
   public static ArrayDetail detail(
       RunningArray array, SlotOwnerLookup slots, Optional<String> gap) {
@@ -191,7 +191,7 @@ public final class ArrayStatusReportBuilder {
     return sync.work().equals(CHECKSUMS);
   }
 
-  /** Returns whether the array needs a disk to return, because no spare can take its place. */
+  /** Returns whether a missing disk has to come back because no spare can replace it. */
   private static boolean lacksDisks(ArrayStatus status) {
     return status.degraded()
         && status.members().stream()

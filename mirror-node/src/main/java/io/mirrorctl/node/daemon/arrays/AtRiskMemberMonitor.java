@@ -23,8 +23,9 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
- * The members of one array that still work but would not survive a restart, such as deleted files.
- * Such members are reported but never failed, because they may hold the only copy of the data.
+ * A monitor for an array's members that still work but would not survive a restart, such as deleted
+ * files. The monitor reports members at risk but never marks them as failed, because they may hold
+ * the only copy of the data.
  *
  * <p>Threading: any thread. No method waits for a disk.
  */
@@ -112,8 +113,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * Returns a notice for each local member that is stored in memory. Such members are often
-   * intentional, so the notices raise no alert.
+   * Returns a notice for each local member that is stored in memory. The notices raise no alert,
+   * because operators often store a member in memory on purpose.
    */
   Stream<String> memoryNotices() {
     return monitors.keySet().stream()

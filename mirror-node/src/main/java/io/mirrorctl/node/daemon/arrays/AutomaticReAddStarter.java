@@ -22,8 +22,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
 /**
- * The component that starts the automatic re-add for each array of a node, and gives it access to
- * the node's disks and failure records.
+ * The component that starts the automatic re-add for each array of a node. The component gives the
+ * re-add access to the node's disks and failure records.
  */
 public final class AutomaticReAddStarter {
   /**
@@ -91,8 +91,9 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Finds a member that the operator excluded when the array started. A disk that the assembly
-     * looked for does not count as excluded, because it merely became available too late.
+     * Finds a member that the operator excluded when the array started. If the assembly searched
+     * for a disk and did not find it, the disk does not count as excluded, because it merely became
+     * available too late.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
@@ -100,9 +101,9 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Searches for a disk under other names, unless the last search was too recent. A device may
-     * have been renamed, but a regular file whose name is not configured is treated as a copy and
-     * ignored.
+     * Searches for a disk under other names, unless the last search was too recent. The search
+     * finds a device that was renamed. The search ignores a regular file whose name is not
+     * configured, because it treats that file as a copy.
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

@@ -27,13 +27,13 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * The attachment lock of a clustered array, which is the lock {@code attached} in the array's
- * lockspace. The node whose client has the array attached holds the lock in PW mode. A node first
- * acquires the lock in EX mode, and so waits until the previous client's node has released the lock
- * or can no longer write. The value block records the last client: 16 bytes of ID, the name, and 8
- * bytes for the number of the claim. If a node dies while holding PW, the lockspace marks the value
- * block as invalid. The value block is used nevertheless, because it still contains the dead node's
- * last value.
+ * The lock that determines which client has attached a clustered array. The lock is named {@code
+ * attached} in the array's lockspace. If a node's client has attached the array, that node holds
+ * the lock in PW mode. A node first acquires the lock in EX mode. The EX request waits until the
+ * previous client's node has released the lock or can no longer write. The value block records the
+ * last client: 16 bytes of ID, the name, and 8 bytes for the number of the claim. If a node dies
+ * while holding PW, the lockspace marks the value block as invalid. This class uses the value block
+ * even if it is marked as invalid, because the block still contains the dead node's last value.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -125,9 +125,9 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   /**
-   * Notifies the client that holds the lock that another node is waiting. The lock manager reports
-   * only the first blocked request after each grant, so this method requests a new grant
-   * afterwards.
+   * Notifies the lock's current client that another node is waiting. The lock manager reports only
+   * the first blocked request after each grant, so this method requests a new grant after the
+   * notification.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

@@ -14,11 +14,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * This node's policy for starting a shared array whose members have not all returned after an
- * outage. The node first waits for the missing members, and then starts the array only if a {@link
- * DegradedStartSafetyCheck} shows that this is safe.
+ * This node's policy for starting a shared array when some members are still missing after an
+ * outage. The node first waits for the missing members. After the wait, the node starts the array
+ * only if a {@link DegradedStartSafetyCheck} shows that a degraded start is safe.
  *
- * <p>Threading: any thread. Methods block while ZooKeeper is unreachable.
+ * <p>Threading: any thread. Methods block as long as ZooKeeper is unreachable.
  */
 public final class DegradedStartPolicy {
   private static final System.Logger LOG = System.getLogger(DegradedStartPolicy.class.getName());
@@ -43,9 +43,9 @@ public final class DegradedStartPolicy {
   }
 
   /**
-   * Casts this node's vote on which members are current, after an array has failed to start, and
-   * returns whether a degraded start is due. The degraded start checks the proof again while
-   * holding the array's token.
+   * Casts this node's vote on which members are current, and returns whether a degraded start is
+   * due. Called after an array has failed to start. The degraded start repeats the safety check
+   * once it holds the array's {@code token} lock.
    *
    * @param sinceMillis when the node began to wait for the array
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason

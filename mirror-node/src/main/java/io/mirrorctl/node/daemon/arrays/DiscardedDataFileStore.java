@@ -18,13 +18,14 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * An archive of the data that an array's recovery overwrites without proof that the data is wrong.
- * Each file is named {@code FIRST-LAST.DEVICE_UUID} after its sectors and its member. The files
- * contain client data, so only the node's user can access the directory.
+ * An archive of data that an array's recovery overwrites. The archive saves the data if the
+ * recovery cannot confirm that the data is wrong. Each file is named {@code FIRST-LAST.DEVICE_UUID}
+ * after its sectors and its member. The files contain client data, so only the node's user can
+ * access the directory.
  *
- * <p>To make room, files from earlier assemblies are deleted, oldest first. Each assembly saves a
- * limited amount of data, so that saving does not slow down the resync after a power failure under
- * heavy load.
+ * <p>To make room, files from earlier assemblies are deleted, oldest first. Each assembly of the
+ * array saves only a limited amount of data. The limit keeps the archive from slowing down the
+ * resync that follows a power failure under heavy load.
  *
  * <p>Threading: one thread at a time.
  */

@@ -7,8 +7,8 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An array that went offline and restarts when the node rejoins its cluster or the array's disks
- * respond again.
+ * An array that has gone offline. The array restarts when the node rejoins its cluster or when the
+ * array's disks respond again.
  *
  * @param last the array's last summary
  * @param shared whether the array is shared with other nodes
@@ -65,8 +65,8 @@ public record OfflineArray(
   }
 
   /**
-   * Returns a copy for the case that the node has rejoined but the array's disks are still
-   * unavailable.
+   * Returns a copy that shows the array as waiting for its disks. Used when the node has rejoined
+   * but the array's disks are still unavailable.
    */
   OfflineArray waitingForDisks(String why) {
     return new OfflineArray(reassembly, last, why, shared, true, sinceMillis);

@@ -26,10 +26,11 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * A locator for the disks that other nodes are adding to an array and have announced to this node.
- * The locator tries the location that the operator specified, the name that the adding node uses,
- * and the paths that this node scans. A disk is identified by its device UUID. The adding node
- * keeps repeating its request, so an announcement expires once the requests stop.
+ * A locator that finds a disk on this node when another node is adding the disk to an array. The
+ * adding node announces the disk to this node. The locator tries three places: the location that
+ * the operator specified, the disk's name on the adding node, and this node's scan paths. A disk is
+ * identified by its device UUID. The adding node keeps repeating its request, so an announcement
+ * expires once the requests stop.
  *
  * <p>Threading: thread-safe.
  */
@@ -160,8 +161,8 @@ public final class PeerAddedDiskLocator {
 
   /**
    * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments
-   * ago, so no copy of the disk can have that UUID. A former member is not accepted, because copies
-   * of it may exist.
+   * ago, so no copy of the disk can have that UUID. The search does not accept a former member,
+   * because copies of a former member may exist.
    */
   private Optional<String> onHost(DiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {
@@ -182,7 +183,10 @@ public final class PeerAddedDiskLocator {
     return uuid(name).filter(announcement.device()::equals).map(_ -> name);
   }
 
-  /** Opens an incoming disk read-only, which works even if a faulty member has its address. */
+  /**
+   * Opens a disk that is being added, in read-only mode. Opening succeeds even if a faulty member
+   * has the same address as the new disk.
+   */
   public BlockDevice inspect(String disk) throws IOException {
     return disks.open(disk, new DeviceAccess.ReadOnly());
   }
@@ -192,9 +196,11 @@ public final class PeerAddedDiskLocator {
   }
 
   /**
-   * Records the location that the operator specifies for the disk that is being added to an array.
+   * Records the location of a disk that another node is adding to an array. The operator specifies
+   * the location.
    *
-   * @throws ArrayException if no disk is being added, or the specified disk is a different one
+   * @throws ArrayException if no disk is being added, or the specified disk is not the disk being
+   *     added
    */
   public void confirm(String array, String disk) throws ArrayException {
     UUID found =

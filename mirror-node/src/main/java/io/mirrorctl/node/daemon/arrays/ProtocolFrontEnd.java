@@ -34,17 +34,21 @@ public interface ProtocolFrontEnd extends Closeable {
   /** Returns the addresses at which clients connect, with the ports that the system chose. */
   List<Endpoint> addresses();
 
-  /** Returns this front end's fields of the node's ready line, each with a leading space. */
+  /**
+   * Returns this front end's part of the line that the node prints when it is ready to serve. Each
+   * field starts with a space.
+   */
   String readyWords();
 
   /**
-   * Makes an array available to clients, before commands can find the array. No other array starts
-   * or stops during this call. If this method throws, the array is withdrawn and stopped.
+   * Makes an array available to clients. The node calls this method before the array becomes
+   * visible to operator commands. No other array starts or stops during this call. If this method
+   * throws, the array is withdrawn and stopped.
    */
   default void offer(RunningArray array) {}
 
   /**
-   * Withdraws an array from clients before the array stops, and waits for their requests to
+   * Withdraws an array from clients before the array stops, and waits for the clients' requests to
    * complete. This method may also be called for an array that was never offered. No other array
    * starts or stops during this call.
    */
@@ -65,7 +69,10 @@ public interface ProtocolFrontEnd extends Closeable {
     return Optional.empty();
   }
 
-  /** Hands clients over to other nodes, before this node stops its shared arrays and leaves. */
+  /**
+   * Hands clients over to other nodes. Called before this node stops its shared arrays and leaves
+   * the cluster.
+   */
   default void handOver() {}
 
   /** Completes the requests in flight, disconnects all clients, and accepts no new ones. */

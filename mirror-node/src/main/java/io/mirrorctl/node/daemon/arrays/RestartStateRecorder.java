@@ -21,11 +21,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * A recorder of the state that the node needs at its next start to find the current disks of its
- * arrays. The recorder stores the disks' names, and reports disks that the configuration does not
- * cover. It also stores which hosts have the arrays attached.
+ * A recorder that saves the state that the node needs after a restart. The node uses the saved
+ * state to find the current disks of its arrays. The recorder stores the disks' names, and reports
+ * disks that the configuration does not cover. The recorder also stores which host has attached
+ * each array.
  *
- * <p>Threading: thread-safe. Files are read and written on threads of the environment.
+ * <p>Threading: thread-safe. Files are read and written on background threads that {@code Env}
+ * provides.
  */
 public final class RestartStateRecorder {
   private static final System.Logger LOG = System.getLogger(RestartStateRecorder.class.getName());
@@ -38,7 +40,7 @@ public final class RestartStateRecorder {
   private final EventFeed events;
   private final Env env;
 
-  /** The configuration gap that was last reported for each array. */
+  /** The most recent warning for each array whose disks the configuration does not cover. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
@@ -99,9 +101,9 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns the attach lock of an array. The lock remembers which host last attached the array,
-   * even across a restart of the node. For a shared array, the cluster records that host, and this
-   * node's own record is invalidated.
+   * Returns the lock that lets only one host attach an array. The lock remembers which host last
+   * attached the array, even across a restart of the node. For a shared array, the cluster records
+   * the attached host, and this node's local record is invalidated.
    */
   public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {
@@ -140,9 +142,9 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns the current names of the array's disks, their persistent names, and the kernel-assigned
-   * names in the assemble request. If one of these names refers to a different disk after a reboot,
-   * the operator did not choose that disk.
+   * Returns all known names of the array's disks. The result contains the current names, the
+   * persistent names, and any kernel-assigned names from the assemble request. After a reboot, a
+   * returned name may refer to a different disk, which the operator did not choose.
    */
   private static ImmutableList<String> names(RunningArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
@@ -172,8 +174,8 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns a description of what the configuration lacks in order to find the array's current
-   * disks, or empty if nothing is missing.
+   * Describes what the configuration must add so that the node can find the array's current disks.
+   * Returns empty if nothing is missing.
    */
   Optional<String> gap(RunningArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());

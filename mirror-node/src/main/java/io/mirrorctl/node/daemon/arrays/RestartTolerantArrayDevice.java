@@ -16,12 +16,12 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A block device that represents an array of this node and remains valid while the array is
- * offline. The device serves clients that keep running when the array stops.
+ * A block device that represents an array of this node and remains valid even if the array goes
+ * offline. The device is for clients that outlive a stop of the array.
  *
- * <p>Failure: requests fail while the array is offline. If the array stopped with unflushed writes,
- * those writes are not known to be on stable storage. The first {@link #flush} after the restart
- * then fails with {@link IoFailure#VOLATILE_LOSS}.
+ * <p>Failure: requests fail if the array is offline. If the array stopped with unflushed writes,
+ * those writes may not be on stable storage. After a stop with unflushed writes, the first {@link
+ * #flush} on the restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
  */
 public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<RunningArray> unflushed =
@@ -105,7 +105,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     }
   }
 
-  /** The shared ranges of one assembly of the array. */
+  /** The shared block ranges of one running instance of the array. */
   private final class Ranges implements SharedRanges {
     private final RunningArray array;
     private final SharedRanges ranges;
@@ -199,7 +199,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private static final class ProgramDevice extends RestartTolerantArrayDevice {
     private final RunningArrayRegistry arrays;
 
-    /** The current assembly of the array, or the most recent one. */
+    /** The running instance of the array, or the most recent instance if the array is offline. */
     private volatile RunningArray last;
 
     ProgramDevice(RunningArrayRegistry arrays, RunningArray array) {

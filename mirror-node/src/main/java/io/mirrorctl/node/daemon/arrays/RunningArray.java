@@ -49,7 +49,7 @@ public final class RunningArray {
   private final AtRiskMemberMonitor risks;
 
   /**
-   * The lock that is held while {@link #stopped} changes, and while disks are opened and added to
+   * The lock that a thread holds to change {@link #stopped}, or to open a disk and add the disk to
    * the array.
    */
   private final ReentrantLock changes = new ReentrantLock();
@@ -97,14 +97,14 @@ public final class RunningArray {
     void apply() throws IOException, InterruptedException;
   }
 
-  /** Returns whether the array has stopped with all writes of its clients on stable storage. */
+  /** Returns whether the array has stopped and all client writes have reached stable storage. */
   boolean hasKeptAll() {
     return shared().map(ClusterArray::hasKeptAll).orElseGet(() -> mirror.array().hasKeptAll());
   }
 
   /**
-   * Returns how many times unflushed writes of the array's clients may have been lost. The result
-   * is 0 for an array that this node has abandoned, because other nodes continue to use its disks.
+   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this
+   * node has abandoned the array, because other nodes continue to use the array's disks.
    */
   long losses() {
     return lost ? 0 : clients.losses();
@@ -119,17 +119,15 @@ public final class RunningArray {
   }
 
   /**
-   * Returns whether this disk was among those requested or searched when the array was assembled.
+   * Returns whether the given disk was a candidate when the array was assembled. A disk was a
+   * candidate if the request listed the disk or the search covered it.
    */
   boolean wasMeantToInclude(String disk, MemberDiskScanner search) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
         || (foundByUuid && search.covers(disk));
   }
 
-  /**
-   * Returns whether the name in the array's superblocks is the name that the array has on this
-   * node.
-   */
+  /** Returns whether the array's name on this node matches the name in the superblocks. */
   boolean hasSameNameOnDisk() {
     String full = status().setName();
     return full.substring(full.indexOf(':') + 1).equals(name());
@@ -164,7 +162,7 @@ public final class RunningArray {
     return namesake.get();
   }
 
-  /** Returns the notices from the assembly of the array that still apply. */
+  /** Returns the operator notices that were issued during assembly and are still relevant. */
   List<String> notices() {
     boolean isMended = wasDegraded && !status().degraded();
     return Stream.concat(
@@ -188,7 +186,9 @@ public final class RunningArray {
     return mirror.array().status();
   }
 
-  /** Returns the interface for changing the array's disks, their number and the array's size. */
+  /**
+   * Returns the interface for changing the array's disks, the number of disks and the array's size.
+   */
   public Members members() {
     return mirror.array().members();
   }

@@ -88,8 +88,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Registers a listener that is called with each future array before the array is used. The
-   * listener may wait for disks.
+   * Registers a listener for arrays that start after this call. The listener is called before each
+   * array is used, and may block on disk I/O.
    */
   public void beforeUse(Consumer<RunningArray> listener) {
     before.add(listener);
@@ -147,16 +147,16 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Returns the arrays that will be reassembled when the node rejoins or their disks return, sorted
-   * by name.
+   * Returns the offline arrays, sorted by name. The node reassembles an offline array after
+   * rejoining the cluster, or when the array's disks become reachable again.
    */
   public Collection<OfflineArray> away() {
     return away.values();
   }
 
   /**
-   * Returns a notice if the node's configuration is not sufficient to find the array again in its
-   * current form.
+   * Returns a notice if the node's configuration would not find the array's current disks after a
+   * restart.
    */
   public Optional<String> configurationGap(RunningArray array) {
     return next.gap(array);
@@ -168,8 +168,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Advances the age tracking of the requests in flight, so that long-running requests are
-   * recognized.
+   * Advances the age of all requests in flight by one generation, so that long-running requests can
+   * be detected.
    */
   public void turn() {
     running.values().forEach(array -> array.clients().inFlight().advanceGeneration());
@@ -215,13 +215,13 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Starts a clustered array without its missing members, if {@link DegradedStartPolicy} allows
-   * that now.
+   * Starts a clustered array without its missing members, if {@link DegradedStartPolicy} currently
+   * allows a degraded start.
    *
-   * @param wanted the UUID by which further members are searched for; empty if the request is an
-   *     operator's list of disks
-   * @param unwanted returns true to cancel the start; checked while no other start or stop can
-   *     intervene
+   * @param wanted the array UUID that is used to search for more members; empty if the operator
+   *     listed the disks
+   * @param unwanted a check that returns true to cancel the start. No other array can start or stop
+   *     during the check
    * @return whether the array has started
    */
   boolean startDegraded(
@@ -250,7 +250,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     }
   }
 
-  /** Records that an operator has stopped an array for which this node was waiting. */
+  /** Records that an operator has stopped an array that this node was waiting to start. */
   void abandoned(UUID uuid) {
     starter.degradedStarts().stoppedByOperator(uuid, false);
   }
@@ -317,8 +317,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Makes a started array available to operators and NBD clients. The array is stopped if that
-   * fails.
+   * Makes a started array available to operators and NBD clients. If the array cannot be made
+   * available, this method stops the array.
    */
   private RunningArray offer(
       NodeRequest.Assemble asked, boolean foundByUuid, Mirror mirror, List<String> notices) {
@@ -340,9 +340,9 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Loads the damage record of an array without checksums, so that writes clear the recorded
-   * findings. Without this step, outdated findings would reappear when checksums are turned on
-   * again.
+   * Loads the damage record of an array that has no checksums, so that writes still clear the
+   * recorded damage. If the record were not loaded, outdated damage entries would reappear when
+   * checksums are turned on again.
    */
   private static void loadDamage(RunningArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -417,8 +417,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Reassembles an offline array and returns whether it was started. Does nothing if the array has
    * been started or stopped since {@code gone} was recorded.
    *
-   * @param unwanted returns true to cancel the start; checked while no other start or stop can
-   *     intervene
+   * @param unwanted a check that returns true to cancel the start. No other array can start or stop
+   *     during the check
    */
   private boolean reassemble(OfflineArray gone, BooleanSupplier unwanted) throws IOException {
     ReassemblyParameters back = gone.reassembly(env.millis());
@@ -588,7 +588,10 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     }
   }
 
-  /** Stops an array, and returns the first failure in a series of stops. */
+  /**
+   * Stops one of several arrays, and returns the earliest failure so far. Returns null if no stop
+   * has failed.
+   */
   private static IOException stopped(RunningArray array, IOException first) {
     try {
       array.stop();
@@ -601,8 +604,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
 
   /**
    * Withdraws the clustered arrays, which are no longer usable after the node has halted. The
-   * exports of these arrays are removed until {@link #rejoined} restores them. When this method
-   * returns, all I/O of these arrays has ended.
+   * exports of the clustered arrays are removed until {@link #rejoined} restores the exports. When
+   * this method returns, all I/O on the clustered arrays has ended.
    */
   @Override
   public void halted(String reason) {
@@ -632,8 +635,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     }
     away.put(gone.name(), gone);
     running.remove(array.name());
-    if (pathLost) { // If no path was lost, the node is out of its cluster and cannot publish its
-      // list of arrays.
+    // If no path was lost, the node is out of its cluster and cannot publish its list of arrays.
+    if (pathLost) {
       namesakes.ifPresent(ArrayNameConflictDetector::changed);
     }
     return gone.reassembly();

@@ -25,8 +25,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A lookup of the node that occupies each slot of an array, and of the resyncs, rebuilds and checks
- * that other nodes are running.
+ * A lookup that finds which node occupies each slot of an array. The lookup also finds the resyncs,
+ * rebuilds and checks that other nodes are running.
  *
  * @param self the name of this node
  */
@@ -42,8 +42,9 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * Returns the copy or check that is running on this node or, if ZooKeeper responds in time, on
-   * another node. The computation of checksums has the lowest priority.
+   * Returns the resync, rebuild or check that is running on the array. Work on another node is
+   * reported only if ZooKeeper responds in time. The computation of checksums has the lowest
+   * priority.
    */
   public Optional<SyncState> sync(RunningArray array) {
     return sync(array, () -> syncElsewhere(array));
@@ -107,9 +108,9 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   }
 
   /**
-   * Returns whether no other node is copying or checking, and no slot of a dead node is waiting for
-   * a takeover. Returns false if ZooKeeper does not respond. The computation of checksums does not
-   * count as activity.
+   * Returns whether the other nodes are idle. The nodes are not idle if one of them is copying or
+   * checking data, or if a dead node's slot is waiting for a takeover. Returns false if ZooKeeper
+   * does not respond. The computation of checksums does not count as activity.
    */
   public boolean areOthersIdle(RunningArray array) {
     try {

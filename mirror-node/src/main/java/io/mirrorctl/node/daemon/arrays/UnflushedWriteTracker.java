@@ -6,8 +6,8 @@ import java.util.function.ToLongFunction;
 /**
  * A tracker that detects when unflushed writes may have been lost because their device was
  * replaced. The tracker remembers which device has received writes since the last flush. If the
- * next write or flush goes to a different device, the earlier writes may be lost. Every flush that
- * began before the lost writes were first reported must also report them.
+ * next write or flush goes to a different device, the earlier writes may be lost. When one flush
+ * reports a loss, every other flush that is already in progress must also report the loss.
  */
 final class UnflushedWriteTracker<T> {
   private final Predicate<T> flushedAtItsEnd;
@@ -20,23 +20,23 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose own count of write losses was read last, or null if there is none. {@code
-   * ofCounted} holds that count.
+   * The device whose write-loss counter was read most recently, or null if there is none. {@code
+   * ofCounted} holds the value of that counter.
    */
   private T counted;
 
   private long ofCounted;
 
-  /** The total number of write losses that all successive devices have counted themselves. */
+  /** The sum of the write-loss counters of the current device and all earlier devices. */
   private long sum;
 
   /**
    * Creates a tracker.
    *
-   * @param flushedAtItsEnd whether a replaced device was flushed when it stopped, so that it lost
-   *     no writes
-   * @param ownLosses how often a device lost writes while it was in use; the device reports these
-   *     losses itself
+   * @param flushedAtItsEnd tests whether a replaced device was flushed when it stopped. A flushed
+   *     device has lost no writes
+   * @param ownLosses returns how often a device lost writes during its use. The device itself
+   *     reports these losses
    */
   UnflushedWriteTracker(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
     this.flushedAtItsEnd = flushedAtItsEnd;
@@ -74,8 +74,8 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns whether the flush that began with the given value must fail, because earlier writes may
-   * be lost.
+   * Returns whether a flush must fail because earlier writes may be lost. The argument is the value
+   * that {@code begin} returned for the flush.
    */
   synchronized boolean reportsLoss(long begun) {
     reported = losses;
@@ -107,7 +107,7 @@ final class UnflushedWriteTracker<T> {
     ofCounted = Math.max(ofCounted, own);
   }
 
-  /** Returns the total number of write losses that were known at the last count. */
+  /** Returns the number of write losses detected so far, without querying the device again. */
   synchronized long losses() {
     return losses + sum;
   }

@@ -43,7 +43,10 @@ final class ChecksumSettingCommands {
             .formatted(array.name(), next.get().name().toLowerCase(Locale.ROOT));
   }
 
-  /** Returns whether the request shrinks an array with checksums, which are then computed again. */
+  /**
+   * Returns whether the request causes the array's checksums to be recomputed. Checksums are
+   * recomputed when the array shrinks.
+   */
   boolean areRecomputed(RunningArray array, NodeRequest.Grow request) throws IOException {
     return now(array).isPresent()
         && request.sizeBytes().isPresent()

@@ -40,9 +40,9 @@ record DamageLogCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCom
         request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
     ScrubResult found =
         waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
-    if (found
-        .complete()) { // Save the damage log only after a complete check. An incomplete check may
-      // mean that the array is stopping, and stopping saves the log too.
+    // Save the damage log only after a complete check. An incomplete check may mean that the array
+    // is stopping, and stopping saves the log too.
+    if (found.complete()) {
       array.mirror().damage().save();
     }
     return new ConsistencyCheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));

@@ -23,8 +23,9 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The commands that change an array's disks, their number, the array's size, its bitmap, its
- * logical block size and its checksums. A refused change leaves the array unchanged.
+ * The commands that change an array. The commands change the disks, the number of disks, the size,
+ * the bitmap, the logical block size and the checksums. A refused change leaves the array
+ * unchanged.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -324,7 +325,7 @@ final class DiskCommands {
 
   /**
    * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long
-   * time. Other commands therefore continue in the meantime, and the array itself refuses
+   * time. Other commands can therefore run during the addition, and the array itself refuses
    * conflicting changes.
    */
   private RunningArray addDisk(
@@ -366,8 +367,8 @@ final class DiskCommands {
   }
 
   /**
-   * Returns the policy for how long other nodes may search for a disk: as long as the client is
-   * connected, up to a limit.
+   * Returns the policy that limits how long other nodes may search for a disk. The search continues
+   * until the client disconnects or a time limit expires.
    */
   private SearchTime searchTimeout(
       RunningArray array, BlockDevice disk, ControlServer.Listener listener) {

@@ -19,8 +19,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Human-readable descriptions of what changes would do. Each method throws the exception with which
- * the change would be refused.
+ * Human-readable descriptions of what changes would do. If a change would be refused, the
+ * describing method throws the same exception as the real change.
  *
  * <p>Threading: may be called from any thread; the methods open and read disks.
  */
@@ -108,7 +108,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
     return "%s would have %s".formatted(array.name(), String.join(" and ", changes));
   }
 
-  /** Describes what an ejection would do. */
+  /** Describes what would happen if a node were ejected from the cluster. */
   static String eject(ClusterMembers members, List<OfflineNode> away, NodeRequest.Eject request)
       throws ArrayException {
     Optional<OfflineNode> down =

@@ -13,9 +13,10 @@ import java.util.function.Predicate;
 /**
  * A calculation of which disks and servers would remain if this host stopped.
  *
- * <p>A server is on this host if it has one of the host's addresses. If no server in a group has a
- * local address, a container or address translation may be hiding a local server. In that case, the
- * calculation assumes that any one host of the group may stop.
+ * <p>A server is on this host if the server uses one of the host's addresses. If no server in a
+ * group has a local address, a container or address translation may be hiding a local server. For a
+ * group without local addresses, the calculation assumes that any one of the group's hosts may
+ * stop.
  *
  * @param isLocal whether a host name or address belongs to this host
  */

@@ -28,7 +28,8 @@ import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /**
- * Streams events to monitors, optionally preceded by the problems that already exist.
+ * A service that streams events to monitoring clients. The stream can begin with the problems that
+ * already exist.
  *
  * <p>Threading: any thread.
  */
@@ -56,8 +57,8 @@ final class MonitorEventStreamer {
   /**
    * Sends events until the listener disconnects.
    *
-   * @param states whether to also report the problems that already exist, both now and whenever an
-   *     array is assembled
+   * @param states whether to also report existing problems. Existing problems are reported at the
+   *     start of the stream and whenever an array is assembled
    */
   NodeRequest.Nothing report(boolean states, ControlServer.Listener listener)
       throws IOException, InterruptedException {
@@ -146,7 +147,8 @@ final class MonitorEventStreamer {
   /**
    * Reports the takeovers that have been blocked for too long.
    *
-   * @param reported the nodes whose blocked takeover the listener already knows about
+   * @param reported the nodes for which a blocked takeover has already been reported to the
+   *     listener
    */
   private void reportTakeovers(Set<String> reported, ControlServer.Listener listener)
       throws IOException {

@@ -7,7 +7,10 @@ import io.mirrorctl.node.targets.NodeTargetManager;
 import java.io.IOException;
 import java.util.Optional;
 
-/** Removes a node from the cluster and from the iSCSI heads with one command. */
+/**
+ * The commands that remove a node both from the cluster and from the list of iSCSI heads (the nodes
+ * that serve targets). One command performs both removals.
+ */
 record NodeRemoval(ClusterMembership membership, NodeTargetManager targets) {
 
   /** Ejects a node. A node that is already down is also removed from the list of iSCSI heads. */
@@ -26,8 +29,8 @@ record NodeRemoval(ClusterMembership membership, NodeTargetManager targets) {
   }
 
   /**
-   * Forgets a head. The command also succeeds if {@link #eject} has already forgotten the head,
-   * because scripts run both commands.
+   * Removes a node from the list of iSCSI heads (the nodes that serve targets). The command also
+   * succeeds if {@link #eject} has already removed the node, because scripts run both commands.
    */
   String forget(String head) throws IOException {
     return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()

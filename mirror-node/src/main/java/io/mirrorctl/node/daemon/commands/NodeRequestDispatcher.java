@@ -241,8 +241,8 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Refuses to stop an array that clients are using, because their hosts may have data that is not
-   * written yet.
+   * Refuses to stop an array that clients are using, because the clients' hosts may still have
+   * unwritten data.
    */
   private void checkUnused(String name) throws IOException {
     if (!arrays.runs(name)) {
@@ -264,8 +264,8 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Returns the incarnations that have not been declared dead yet, each with the condition that is
-   * being waited for.
+   * Returns the node incarnations that are waiting to be declared dead. Each incarnation maps to
+   * the condition that must be met first.
    */
   private Map<Long, String> dying() throws IOException {
     Map<Long, String> dying = new HashMap<>();

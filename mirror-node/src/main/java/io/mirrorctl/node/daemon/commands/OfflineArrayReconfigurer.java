@@ -18,10 +18,10 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The changes that can be applied to an array only while it is stopped. These changes set the kind
- * of bitmap, which determines which nodes may use the array, or the logical block size, on which
- * clients rely. No other node has the array in use during the change, and the array is reassembled
- * afterwards.
+ * The changes that can be applied only to a stopped array. A change sets either the bitmap type or
+ * the logical block size. The bitmap type determines which nodes may use the array, and clients
+ * rely on the logical block size. No other node uses the array during the change, and the array is
+ * reassembled afterwards.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -61,8 +61,8 @@ record OfflineArrayReconfigurer(
   }
 
   /**
-   * Records the sector size, and returns the restarted array. An unchanged size is recorded too,
-   * which confirms that size.
+   * Records the sector size, and returns the restarted array. The method also records an unchanged
+   * size, so that the current size counts as confirmed.
    */
   RunningArray change(RunningArray array, NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
@@ -208,7 +208,10 @@ record OfflineArrayReconfigurer(
     }
   }
 
-  /** Refuses if initiators are connected, because they treat a disk that is offline as broken. */
+  /**
+   * Refuses the change if initiators are connected, because an initiator treats an offline disk as
+   * broken.
+   */
   private void checkNoInitiators(RunningArray array) throws IOException {
     Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
@@ -218,7 +221,10 @@ record OfflineArrayReconfigurer(
     }
   }
 
-  /** Refuses if the array is a LUN, whose block size is fixed when the array is mapped. */
+  /**
+   * Refuses the change if the array is mapped as a LUN, because a LUN's block size is fixed at
+   * mapping time.
+   */
   private void checkNoLun(RunningArray array) throws IOException {
     Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent()) {

@@ -22,9 +22,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The implementation of {@code ok-to-stop}. The check verifies that, without this host, each
- * clustered array of this node would still have a current copy, a serving node and a ZooKeeper
- * majority.
+ * The implementation of {@code ok-to-stop}. The check verifies that each clustered array of this
+ * node would survive the shutdown of this host. Each array must still have an up-to-date copy, a
+ * serving node and a ZooKeeper majority.
  *
  * <p>Threading: any thread. A check can block for several seconds.
  */

@@ -72,11 +72,11 @@ record RunningConfig(
   }
 
   /**
-   * Returns the arrays that are running, that were running and will be reassembled, or that the
-   * node is waiting for.
+   * Returns the arrays to list in the configuration. The list contains the running arrays, the
+   * offline arrays that will be reassembled, and the arrays that the node is waiting to start.
    *
-   * @param places the patterns with which the node scans for disks; missing patterns are added to
-   *     this set
+   * @param places the patterns that the node uses to scan for disks. This method adds any missing
+   *     patterns to the set
    */
   private List<WantedArray> wanted(Set<String> places) {
     List<WantedArray> all = new ArrayList<>();
@@ -101,9 +101,9 @@ record RunningConfig(
   }
 
   /**
-   * Returns the configuration entry for an array. The {@code run} setting comes from the existing
-   * configuration, because one start without a disk does not imply that later starts may also omit
-   * disks.
+   * Returns the configuration entry for an array. The {@code run} setting, which allows a start
+   * with missing disks, is copied from the existing configuration. A single start with a missing
+   * disk does not imply that later starts may also omit disks.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

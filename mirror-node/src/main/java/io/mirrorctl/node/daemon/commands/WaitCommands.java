@@ -25,8 +25,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The handler for requests that wait for a resync, rebuild or check to finish and report its
- * progress.
+ * The handler for requests that wait until a resync, rebuild or check has finished. The handler
+ * reports progress during the wait.
  *
  * <p>Threading: any thread.
  */
@@ -122,8 +122,8 @@ record WaitCommands(RunningArrayRegistry arrays, SlotOwnerLookup slots, EventFee
 
   /**
    * Returns whether the array has reached the requested state and stays in that state. A shared
-   * array is checked twice, because a node that takes over from a dead node starts copying only
-   * after a short delay.
+   * array is checked twice, because the copying after a node's death starts only after a short
+   * delay.
    */
   private boolean hasReachedStably(RunningArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {

@@ -29,7 +29,9 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   private static final System.Logger LOG = System.getLogger(ControlConnection.class.getName());
 
-  /** The timeout for receiving a request, and for the client to accept a line of the reply. */
+  /**
+   * How long the node waits for a client to send its request, or to accept one line of the reply.
+   */
   private static final long STALL_SECONDS = 30;
 
   private static final byte[] HEARTBEAT = {'\n'};

@@ -19,8 +19,8 @@ public final class ControlServer implements Closeable {
   private static final int MAX_CLIENTS = 128;
 
   /**
-   * The maximum number of excess clients that receive an error reply at one time. Further clients
-   * are simply disconnected.
+   * The maximum number of clients over the connection limit that can receive an error reply
+   * concurrently. Any further clients are disconnected without a reply.
    */
   private static final int MAX_REJECTED_CLIENTS = 16;
 
@@ -114,7 +114,7 @@ public final class ControlServer implements Closeable {
             .formatted(MAX_CLIENTS));
   }
 
-  /** Stops accepting requests, and aborts the requests that only wait or monitor. */
+  /** Stops accepting requests, and aborts any running wait or monitor requests. */
   @Override
   public void close() throws IOException {
     closed = true;

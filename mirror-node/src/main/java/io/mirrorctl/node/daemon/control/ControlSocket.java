@@ -53,12 +53,12 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Returns the socket path of a node that has none configured.
+   * Returns the default path of a node's control socket.
    *
    * @param environment the environment of the process
    * @param root whether the process runs as root
    * @throws UncheckedIOException wrapping a {@link CommandException}, if the path would be in the
-   *     home directory and the user has none
+   *     home directory and the user has no home directory
    */
   public static Path defaultPath(Map<String, String> environment, boolean root, Path home) {
     String named = environment.get("MIRRORCTL_SOCKET");
@@ -93,8 +93,9 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Returns the default socket path for a command. For root, the path of the systemd service is the
-   * fallback, because root's login session has a runtime directory that the service does not use.
+   * Returns the socket path that a command uses by default. For root, this method falls back to the
+   * socket of the systemd service. The fallback is needed because root's login session and the
+   * service use different runtime directories.
    */
   static Path defaultClientPath(Path own, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));

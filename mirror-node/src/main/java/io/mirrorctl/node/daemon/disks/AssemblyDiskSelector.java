@@ -19,14 +19,14 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * The selection of the disks from which an array is started. This class also makes all checks that
- * can refuse a start from those disks. Disk names only indicate where to search, because names can
- * change from boot to boot, and the configuration may not list replacement disks. The superblocks
- * and the node's own records determine the result. The selection opens and changes nothing, and
- * gets all its information from one {@link DiskCatalog.Survey}.
+ * A selector that chooses the disks from which an array is started. This class also performs every
+ * check that can reject the chosen disks. Disk names only indicate where to search, because names
+ * can change from boot to boot, and the configuration may not list replacement disks. The
+ * superblocks and the node's own records determine the result. The selector opens and changes
+ * nothing, and gets all its information from one {@link DiskCatalog.Survey}.
  *
- * <p>The later assembly determines the role and state of each selected disk. The assembly reads the
- * disks again when no other node can change them.
+ * <p>The later assembly determines the role and state of each selected disk. The assembly rereads
+ * the disks at a point when no other node can change them.
  */
 public final class AssemblyDiskSelector {
   /** The prefix of a notice about a disk that is excluded when the array starts. */
@@ -94,7 +94,7 @@ public final class AssemblyDiskSelector {
 
   /**
    * Returns whether the request only inspects the array. An inspection starts the array read-only
-   * and from the named disks alone, however old their data is.
+   * and uses only the named disks, even if their data is old.
    */
   public static boolean isInspection(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();
@@ -103,11 +103,11 @@ public final class AssemblyDiskSelector {
   // Step 1: identify the array.
 
   /**
-   * Identifies the requested array. The first choice is the array whose superblocks have the
-   * requested name, or that had the name when it last ran on this node. An array may be assembled
-   * under any name, so the fallback is the array on the named disks. The fallback is not used if
-   * there is evidence that disk names have been swapped. Returns empty if the disks contain no
-   * array, or several arrays that all have other names.
+   * Identifies the requested array. This method prefers an array that has the requested name in its
+   * superblocks, or that last ran on this node under that name. An array may be assembled under any
+   * name, so the fallback is the array on the named disks. The fallback is not used if there is
+   * evidence that disk names have been swapped. Returns empty if the disks contain no array, or if
+   * they contain several arrays and none has the requested name.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysNamed(name);
@@ -149,9 +149,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects that the requested array has moved to other disk names. Returns the array that last ran
-   * on this node under the requested name and with the requested disk names, if that array is now
-   * on other disks.
+   * Detects that the disks of the requested array have new names. The method looks up the array
+   * that last ran on this node with the requested array name and disk names. That array is returned
+   * if it is now on other disks.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastKnownDisks.Last> last =
@@ -209,8 +209,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns the reason why the array on the given disk must not run under the requested name on
-   * this node, or empty if the name is acceptable.
+   * Returns the reason why this node must not run the given disk's array under the requested name.
+   * Returns empty if the name is acceptable.
    */
   private Optional<String> nameConflict(FoundMember only) {
     boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
@@ -250,10 +250,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start an array under a different name while an array with the requested name is
-   * visible, because disk names may have been swapped. The start is allowed if the node knows the
-   * requested name and has never run the found array under that array's own name. In that case, the
-   * operator has substituted the array deliberately.
+   * Refuses to start the found array under the requested name if a different, visible array really
+   * has that name. A name conflict suggests that disk names have been swapped. The start is still
+   * allowed if the node knows the requested name and has never run the found array under its
+   * original name. That history shows that the operator has substituted the array deliberately.
    */
   private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
@@ -294,7 +294,10 @@ public final class AssemblyDiskSelector {
     return disks.text() + (disks.list().size() == 1 ? " belongs" : " belong");
   }
 
-  /** Returns the node's record for an array name, if this array had that name. */
+  /**
+   * Returns this node's record of the given array under the given name. Returns empty if the array
+   * did not have that name.
+   */
   private Optional<LastKnownDisks.Last> last(String called, UUID array) {
     return look.last(called).filter(last -> last.array().equals(array));
   }
@@ -351,9 +354,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Excludes disks that are copies of members. If nothing shows which duplicate is the real member,
-   * all duplicates stay selected, and the assembly then refuses them. A disk with an older state of
-   * a member would be overwritten, so such a disk is used only if the operator names it explicitly.
+   * Excludes disks that are copies of members. If the real member cannot be identified, all
+   * duplicates stay selected, and the assembly later refuses them. A disk that holds an older state
+   * of a member is used only if the operator names it explicitly, because the assembly would
+   * overwrite the disk.
    */
   private void excludeCopies(List<String> noted) {
     ScannedDiskSet all = members;
@@ -379,9 +383,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns the known disks that the members' superblocks refer to, directly or transitively. A
-   * disk with a kernel-assigned name may be a different disk since the last boot, so its membership
-   * has to be proven. If the node knows the array, any disk of the host is a candidate.
+   * Returns the additional members that the request did not name. These are the known disks that
+   * the members' superblocks refer to, directly or transitively. A kernel-assigned name may refer
+   * to a different disk after a reboot, so a disk with such a name needs extra evidence that it is
+   * a member. If the node knows the array, any disk of the host is a candidate.
    */
   private ScannedDiskSet unnamedMembers(UUID array, boolean isWanted) {
     ScannedDiskSet known = look.known().ofArray(array);
@@ -405,9 +410,8 @@ public final class AssemblyDiskSelector {
       int place = request.disks().indexOf(disk);
       if (place >= 0) { // The disk has come online since it was probed.
         others.remove(look.named().get(place));
-      } else if (!members
-          .isEmpty()) { // If no members were named, an earlier notice has already listed all disks
-        // of the array.
+      } else if (!members.isEmpty()) {
+        // If no members were named, an earlier notice has already listed all disks of the array.
         notices.add("%s is also a member, according to its superblock".formatted(disk));
       }
     }
@@ -417,10 +421,10 @@ public final class AssemblyDiskSelector {
   // Step 3: check whether the array may start from these disks.
 
   /**
-   * Refuses to start the array if all selected disks had been marked as failed on this node. The
-   * superblocks of those disks do not show the failure, because nothing is written to a failed
-   * disk. If other nodes have continued with such a disk alone, the disk's superblock records that
-   * change and lists no other disk as missing.
+   * Refuses to start the array if all selected disks had been marked as failed on this node. A
+   * failed disk's own superblock does not show the failure, because nothing is written to a failed
+   * disk. Other nodes may have continued with the failed disk as the only member. If they did, the
+   * disk's superblock records the change and lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
@@ -452,8 +456,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses the start if a named disk cannot be a member. The advice in the error never points to a
-   * disk that was replaced. Members that are merely missing are left to the assembly.
+   * Refuses to start the array if a named disk cannot be a member. The error message never
+   * recommends a disk that was replaced. The assembly, not this method, handles members that are
+   * merely missing.
    *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
@@ -516,8 +521,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses the start if a selected disk cannot be opened and is newer than the other disks. The
-   * process that holds the disk may have started the array from that disk.
+   * Refuses to start the array if a selected disk cannot be opened and is newer than the other
+   * disks. Another process has the newer disk open and may have started the array from it.
    *
    * @param own the disk's superblock, read after the other disks were opened
    */

@@ -48,8 +48,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
    * The node that scans for arrays.
    *
    * @param cluster the cluster to which the node belongs
-   * @param host the host name; arrays that were created on this host have it as the prefix of the
-   *     name in their superblocks
+   * @param host the host name; if an array was created on this host, the array name in its
+   *     superblocks starts with the host name
    */
   public record ScanningNode(Optional<String> cluster, String host) {}
 
@@ -134,8 +134,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Rejects this array if another array has the same name. None of the arrays with that name is
-   * assembled, because the order in which they were found is arbitrary.
+   * Rejects this array if another array has the same name. None of the arrays with a duplicate name
+   * is assembled, because the scan finds them in arbitrary order.
    */
   private AutoAssemblyDecision rejectIfNameIsAmbiguous(
       List<AutoAssemblyDecision> all, Map<String, UUID> running) {

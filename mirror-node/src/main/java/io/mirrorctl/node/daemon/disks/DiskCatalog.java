@@ -72,10 +72,10 @@ public record DiskCatalog(
   }
 
   /**
-   * The probe results on which one disk selection is based. The disks named in the request are read
-   * immediately. Each wider set of disks is read at most once, when the selection first needs that
-   * set. Reading lazily ensures that an unresponsive disk of another array does not delay an array
-   * that is complete.
+   * The probe results that one disk selection uses. The disks named in the request are read
+   * immediately. Other sets of disks are read only when the selection first needs them, and at most
+   * once. Lazy reading ensures that a complete array is not delayed by another array's unresponsive
+   * disk.
    */
   final class Survey {
     private final List<String> names;
@@ -117,9 +117,9 @@ public record DiskCatalog(
     }
 
     /**
-     * Returns the reasons why candidate disks of the array cannot be used. The candidates are the
-     * disks that the array had when it last ran on this node. If none of those is unusable, the
-     * candidates are the disks that the node is configured to scan.
+     * Returns the reasons why the array's candidate disks cannot be used. This method first checks
+     * the disks that the array had when it last ran on this node. If none of those disks is found
+     * to be unusable, the method checks the disks that the node is configured to scan.
      */
     List<String> unusable(UUID array) {
       List<String> had = unusable(PersistentDeviceNameResolver.HOST.persistent(noted(array)));

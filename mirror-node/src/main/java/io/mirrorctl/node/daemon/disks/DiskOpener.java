@@ -32,8 +32,8 @@ public final class DiskOpener {
   private static final String HOST = HostName.local();
 
   /**
-   * The largest minimum request size that a disk may have. A superblock and each bitmap page are
-   * written individually.
+   * The upper limit on a disk's minimum request size. The limit exists because the superblock and
+   * each bitmap page must be writable individually.
    */
   private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
@@ -56,8 +56,8 @@ public final class DiskOpener {
    * Creates an instance.
    *
    * @param tls the TLS settings for disks at {@code nbds://} URLs
-   * @param user a description of the program that opens the disks. A disk server shows this
-   *     description to the clients that it refuses while the disk is in use
+   * @param user a description of the program that opens the disks. When a disk server refuses
+   *     another client because the disk is in use, the server shows this description to that client
    */
   public DiskOpener(NbdClientTls tls, String user) {
     this.tls = tls;
@@ -101,7 +101,8 @@ public final class DiskOpener {
   /**
    * Opens a member of a clustered array.
    *
-   * @param self the identity that is sent to servers, which refuse it once it has been fenced
+   * @param self the node identity that is sent to disk servers; a server refuses an identity that
+   *     has been fenced
    */
   public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
       throws IOException {

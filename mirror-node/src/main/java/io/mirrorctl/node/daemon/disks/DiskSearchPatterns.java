@@ -66,9 +66,10 @@ public final class DiskSearchPatterns {
   }
 
   /**
-   * Returns the regular files and block devices that match the patterns, and the NBD URLs among the
-   * patterns. A disk with several paths is listed once, under its first path in order of pattern
-   * and then of name.
+   * Returns the regular files and block devices that match the patterns. Patterns that are NBD URLs
+   * are returned unchanged. A disk with several paths is listed only once, under the first path
+   * that is found. The patterns are searched in order, and the matches of each pattern are sorted
+   * by name.
    */
   public static List<String> expand(List<String> patterns) {
     Map<Object, String> disks = new LinkedHashMap<>();
@@ -87,8 +88,8 @@ public final class DiskSearchPatterns {
   }
 
   /**
-   * Returns whether the pattern contains a wildcard character, so that it may match several disks
-   * or needs escaping.
+   * Returns whether the pattern contains a wildcard character. A pattern with a wildcard may match
+   * several disks, and must be escaped if it is meant literally.
    */
   public static boolean hasWildcard(String pattern) {
     return WILDCARD.matcher(pattern).find();
@@ -128,8 +129,8 @@ public final class DiskSearchPatterns {
   }
 
   /**
-   * Removes each name that refers to the same disk as an earlier name, and returns the remaining
-   * names.
+   * Returns the names without duplicates. If several names refer to the same disk, only the first
+   * name is kept.
    */
   static List<String> distinct(List<String> disks) {
     Map<Object, String> found = new LinkedHashMap<>();

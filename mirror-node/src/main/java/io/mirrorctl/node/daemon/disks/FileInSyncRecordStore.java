@@ -21,8 +21,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Stores this node's copies of the in-sync records, in one file per array next to the node's other
- * state. A full or hung file system does not stop the array.
+ * A file store for this node's copies of the in-sync records. The store keeps one file per array,
+ * next to the node's other state. A full or hung file system does not stop the array.
  */
 public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private static final System.Logger LOG = System.getLogger(FileInSyncRecordStore.class.getName());

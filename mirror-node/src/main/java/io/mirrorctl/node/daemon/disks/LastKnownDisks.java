@@ -22,9 +22,9 @@ import tools.jackson.core.JacksonException;
 
 /**
  * A file-backed record of the disks that the node's arrays had when they were last in use. The node
- * uses the record to find disks that have replaced others since the configuration was written, and
- * to detect swapped device names. The record is always verified against the superblocks, so the
- * file may be outdated, belong to another node, or be missing. The file also records which host
+ * uses the record to find replacement disks that the configuration does not list yet, and to detect
+ * swapped device names. The record is always verified against the superblocks, so it is harmless if
+ * the file is outdated, belongs to another node, or is missing. The file also records which host
  * last attached each array.
  *
  * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise
@@ -157,8 +157,8 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Replaces an array's attachment claim in memory, when the old claim is no longer valid. The
-   * caller must {@linkplain #save save} the change.
+   * Replaces the in-memory record of which host has an array attached. Call this method when the
+   * old record is no longer valid. The caller must {@linkplain #save save} the change.
    */
   public void replace(UUID array, ExclusiveClientAttachLock.Claim now) {
     claims.put(array, now);

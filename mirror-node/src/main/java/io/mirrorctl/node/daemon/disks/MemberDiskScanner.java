@@ -90,7 +90,8 @@ public final class MemberDiskScanner {
    * @param kind the type of the array's bitmap
    * @param cluster the cluster name in the bitmap; empty if the bitmap is not clustered or cannot
    *     be read
-   * @param traces the traces of the bitmap's slots
+   * @param traces the trace (write counter) of each bitmap slot, which reveals whether the disk was
+   *     rolled back
    */
   record FoundMember(
       String disk,
@@ -130,8 +131,9 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether the write traces alone show that this disk is older than the other. Event
-     * counts are ignored, because a disk may miss the latest update in a crash.
+     * Returns whether the traces (the write counters of the bitmap slots) alone show that this disk
+     * is older than the other disk. Event counts are ignored, because a disk may miss the latest
+     * update in a crash.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -143,8 +145,8 @@ public final class MemberDiskScanner {
    * The result of a scan.
    *
    * @param looked the number of disks that were probed
-   * @param leftOut the disks that could not be read, or that may have been reused for something
-   *     else since they were members, each with the reason
+   * @param leftOut the excluded disks, each with the reason; a disk is excluded if it cannot be
+   *     read, or if it is a former member that may have been reused
    */
   public record Result(
       int looked, ImmutableList<FoundMember> members, ImmutableList<String> leftOut) {
@@ -204,7 +206,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Returns the pattern in the form in which its disks will be named.
+   * Validates a disk pattern and returns its normalized form. The matching disks are named in the
+   * same form.
    *
    * @throws IllegalArgumentException if the pattern cannot match any disk
    */
@@ -362,8 +365,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Reads the traces of all slots. An unreadable trace counts as absent, because an array does not
-   * need traces to start.
+   * Reads the trace (write counter) of each bitmap slot. An unreadable trace is treated as absent,
+   * because an array can start without traces.
    */
   private static ImmutableList<RollbackDetectionCounter> traces(
       BlockDevice device, MemberMetadata metadata) {

@@ -85,8 +85,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns whether another block device is stacked on the given disk, as a multipath device is
-   * stacked on its paths.
+   * Returns whether another block device is stacked on the given disk. For example, a multipath
+   * device is stacked on its path devices.
    */
   boolean hasHolders(String disk) {
     if (NbdUri.hasNbdScheme(disk) || !Path.of(disk).startsWith(dev)) {

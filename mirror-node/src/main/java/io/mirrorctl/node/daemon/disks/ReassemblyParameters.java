@@ -13,11 +13,11 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The parameters for automatically reassembling an array that was in use. The parameters include
- * all disks that were requested for the array or have belonged to it since, because any of those
- * disks may have been re-added in the meantime. The options {@code --run} and {@code --force} are
- * not repeated, because they were an operator's one-time decision. Other nodes may since have
- * written to a disk that is not available now.
+ * The parameters for automatically reassembling an array that was in use. The parameters list the
+ * originally requested disks and every disk that has belonged to the array since. Former members
+ * are listed because they may have been re-added in the meantime. The options {@code --run} and
+ * {@code --force} are not repeated, because they were an operator's one-time decision. Other nodes
+ * may since have written to a disk that is not available now.
  *
  * @param array the array's UUID
  * @param spares the disks that no superblock requires, which are listed so that the reassembly

@@ -22,10 +22,10 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * An immutable set of disks that a scan has found, with queries about what their superblocks record
- * about each other.
+ * An immutable set of disks that a scan has found. The query methods report what each disk's
+ * superblock says about the other disks.
  *
- * <p>The queries about members are meaningful only for the disks of a single array.
+ * <p>The queries about members are meaningful only if all disks belong to the same array.
  */
 record ScannedDiskSet(ImmutableList<FoundMember> list) {
   static final ScannedDiskSet NONE = new ScannedDiskSet(ImmutableList.of());
@@ -172,8 +172,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the array has continued without the given disk. The device number of such a
-   * disk may now belong to another disk.
+   * Returns whether the array has continued without the given disk, which makes the disk stale. A
+   * stale disk's device number may now belong to another disk.
    */
   boolean isStale(FoundMember found) {
     Superblock own = found.superblock();
@@ -189,8 +189,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the disks in {@code others} that are members missing from this set. A disk that exists
-   * in several copies is not returned.
+   * Returns the array members that are missing from this set but present in {@code others}. A disk
+   * that exists in several copies is not returned.
    */
   ScannedDiskSet missedAmong(ScannedDiskSet others) {
     Optional<Superblock> freshest = freshest();
@@ -232,10 +232,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the disks that lack writes that the other members have, although their superblocks
-   * agree. Such a disk is a member that was restored from a snapshot, or a copy of a member that is
-   * gone. Disks with an outdated superblock are not returned, because the assembly itself detects
-   * them.
+   * Returns the disks that have missed writes although their superblocks are up to date. Each
+   * returned disk is either a member that was restored from a snapshot, or a copy of a member that
+   * is no longer present. Disks with an outdated superblock are not returned, because the assembly
+   * itself detects them.
    *
    * @param noted see {@link #originals}
    */
@@ -259,11 +259,11 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns additional members on block devices that were not specified by name, for example
-   * because a reboot renamed the devices. No operator has confirmed these disks, so each must be
-   * shown to be the original. A copy that was mistaken for the original would be overwritten, or
-   * served as if it were up to date. If all originals are gone, a full set of copies is not
-   * recognized as copies.
+   * Returns additional members that were not specified by name, for example because a reboot
+   * renamed the block devices. No operator has confirmed these disks, so a disk is returned only if
+   * it is demonstrably the original and not a copy. If a copy were mistaken for the original, the
+   * copy would be overwritten or served as if it were up to date. If all originals are gone, this
+   * method cannot recognize a full set of copies as copies.
    *
    * @param host the array's disks among the block devices of the host
    * @param noted see {@link #originals}
@@ -286,8 +286,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Returns whether this set includes more local disks than the array had. An extra local disk
-   * belongs to a disk server on this host that has not started yet, and opening the disk would lock
-   * that server out.
+   * belongs to a disk server on this host that has not started yet. Opening the extra disk would
+   * lock the disk server out.
    */
   private boolean includesServedDisk(List<String> noted) {
     long served = noted.stream().filter(NbdUri::hasNbdScheme).count();

@@ -8,10 +8,10 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.util.List;
 
 /**
- * The check whether several nodes can use a disk concurrently, which requires that each node reads
- * what the others have written. An NBD server guarantees this consistency with {@code
- * NBD_FLAG_CAN_MULTI_CONN}. A server without that flag may keep a separate cache for each
- * connection.
+ * A check of whether several nodes can use a disk concurrently. Concurrent use requires that each
+ * node can read what the other nodes have written. An NBD server guarantees consistent reads with
+ * {@code NBD_FLAG_CAN_MULTI_CONN}. A server without {@code NBD_FLAG_CAN_MULTI_CONN} may keep a
+ * separate cache for each connection.
  */
 public final class SharedDiskCheck {
   private SharedDiskCheck() {}

@@ -15,8 +15,8 @@ import java.util.UUID;
 
 /**
  * The arrays that the node assembles at startup, according to its command line and its
- * configuration file. This class also determines which of an array's current disks that
- * configuration would miss.
+ * configuration file. This class also determines whether an array now has disks that the startup
+ * configuration would not find.
  */
 public final class StartupAssemblyList {
   private final ImmutableList<Entry> entries;
@@ -56,8 +56,8 @@ public final class StartupAssemblyList {
   }
 
   /**
-   * Returns the configuration change that the node needs in order to find all the given disks of an
-   * array at its next start. The result is empty if no change is needed.
+   * Returns the configuration change that the node needs so that its next start finds all the given
+   * disks of an array. The result is empty if no change is needed.
    */
   public Optional<String> gap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);

@@ -202,7 +202,10 @@ public final class NodeEventFactory {
             problem.text());
   }
 
-  /** Returns an event of the given kind for a problem whose condition has its own event kind. */
+  /**
+   * Returns an event of the given kind for a problem. Used for problems that have a dedicated event
+   * kind.
+   */
   public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
     boolean aboutNode = problem.array().isEmpty();
     boolean aboutDisk = !aboutNode && !problem.subject().equals(problem.array());

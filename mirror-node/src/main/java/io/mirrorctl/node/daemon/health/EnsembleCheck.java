@@ -15,8 +15,8 @@ import java.util.Map;
  */
 final class EnsembleCheck {
   /**
-   * The interval between probes while all ZooKeeper servers are up. The interval is long because
-   * the servers log each connection.
+   * The interval between probes when all ZooKeeper servers are up. The interval is long because the
+   * servers log each connection.
    */
   private static final long HEALTHY_INTERVAL_MILLIS = 60_000;
 

@@ -12,7 +12,7 @@ import java.util.Optional;
 
 /**
  * A condition that a health check currently observes. {@link HealthProblemTracker} turns a finding
- * into a problem by adding its history. Only the check that creates a finding modifies it.
+ * into a problem by adding its history. A finding is modified only by the check that created it.
  */
 final class HealthFinding {
   /** The identity of a problem over time. */

@@ -21,17 +21,17 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A tracker that follows each problem from its start to its end. The tracker records start times,
- * escalates planned work that takes too long, and reports each start and end in the log and as an
- * event.
+ * A tracker that follows each problem from its start to its end. The tracker records start times
+ * and escalates planned work that takes too long. The tracker also logs the start and end of each
+ * problem, and publishes both as events.
  *
  * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding
  * the lock.
  */
 final class HealthProblemTracker {
   /**
-   * How long a problem must last before it is logged and published as an event. A newer problem
-   * appears only in the list of problems.
+   * How long a problem must last before it is logged and published as an event. Until this time has
+   * passed, the problem appears only in the list of problems.
    */
   static final Duration SETTLE_TIME = Duration.ofSeconds(2);
 

@@ -42,8 +42,8 @@ record HostDiskSpaceAndCertExpiry(
   record Expiry(String file, long notAfterMillis) {}
 
   /**
-   * Returns the resources of the host that stores a member, as the member's device reports them.
-   * This method can block on a local file system.
+   * Returns the resources of the host that stores a member disk. The member's device reports the
+   * values. This method can block on a local file system.
    */
   static HostDiskSpaceAndCertExpiry of(BlockDevice disk) throws IOException {
     return disk instanceof DiskServerHealthSource server

@@ -198,8 +198,8 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /**
-   * Returns the outage state of an array that is still listed as running although it serves no
-   * clients. The node normally withdraws such an array within moments, but a hung disk delays the
+   * Returns the outage state of an array that serves no clients but is still listed as running. The
+   * node normally withdraws an unusable array within moments, but a hung disk delays the
    * withdrawal.
    */
   public Optional<String> outage(RunningArray array, Health health) {

@@ -145,8 +145,8 @@ final class RedundancyCheck {
   }
 
   /**
-   * Returns whether the cause is a fault, which can explain a missing copy. A disk that an operator
-   * has excluded does not count, because it may have been removed long ago.
+   * Returns whether the cause is a fault, which can explain a missing copy. An operator's exclusion
+   * of a disk does not count as a fault, because the disk may have been removed long ago.
    */
   private static boolean isFault(DiskFailureCause cause) {
     return cause.isTransient()

@@ -27,8 +27,8 @@ import java.util.TreeMap;
 
 /**
  * A directory of the NBD addresses and disk servers of a cluster's nodes. Each node publishes its
- * own record when it starts. A record remains while its node is down, so that an attaching host
- * learns the addresses of all nodes.
+ * own record when it starts. A record remains even when its node is down, so that a host that
+ * attaches an array learns the addresses of all nodes.
  */
 public final class NodeAddressRegistry {
   private static final System.Logger LOG = System.getLogger(NodeAddressRegistry.class.getName());

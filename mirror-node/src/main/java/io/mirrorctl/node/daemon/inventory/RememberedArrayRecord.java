@@ -20,8 +20,8 @@ import java.util.stream.Stream;
  *
  * @param disks the paths, patterns and URLs at which nodes search for the array's members
  * @param forgotten whether the operator has run {@code stop --forget} for the array. The record is
- *     flagged rather than deleted, so that nodes never mistake the loss of ZooKeeper's data for an
- *     instruction to stop.
+ *     flagged rather than deleted. If deletion meant "stop", nodes could mistake a loss of
+ *     ZooKeeper's data for an instruction to stop the array.
  */
 record RememberedArrayRecord(
     String name,

@@ -38,11 +38,12 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that serves the cluster's iSCSI targets on this node. Targets that have a mode are
- * served jointly with the other nodes. The node serves targets without a mode only while it holds
- * the lock {@code head}, and stands by otherwise. Another node acquires that lock when this node
- * has released it or can no longer write. This node can no longer write once it is out of the
- * cluster, its lease has expired, and it has been fenced if fencing is required.
+ * The component that serves the cluster's iSCSI targets on this node. If a target has a mode
+ * setting, this node serves it jointly with the other nodes. A target without a mode setting is
+ * served only by the node that holds the cluster lock {@code head}; the other nodes stand by.
+ * Another node acquires the {@code head} lock when this node has released the lock or can no longer
+ * write. This node can no longer write once three conditions hold: the node is out of the cluster,
+ * its lease has expired, and it has been fenced if fencing is required.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -51,8 +52,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       System.getLogger(ClusterIscsiTargetService.class.getName());
 
   /**
-   * How long to wait for missing arrays. After this time, the LUNs of missing arrays are reported
-   * as not ready or are left to other heads.
+   * How long to wait for missing arrays. If an array is still missing after this time, its LUN is
+   * reported as not ready or is left for another head to serve.
    */
   private static final Duration ARRAY_WAIT_TIMEOUT = Duration.ofSeconds(30);
 
@@ -71,10 +72,11 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   private boolean closed;
 
   /**
-   * Creates a head that does not serve yet.
+   * Creates the service, which does not serve any target yet.
    *
    * @param wanted the targets in this node's configuration
-   * @param interlink the configuration of the link to the other head, if this node has one
+   * @param interlink the configuration of the link to the other iSCSI head, if this node has such a
+   *     link
    */
   ClusterIscsiTargetService(
       String name,
@@ -95,10 +97,10 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   }
 
   /**
-   * Starts the head for the node's first incarnation. When this method returns, either this node or
-   * another node is serving.
+   * Starts the service for the node's first incarnation. When this method returns, either this node
+   * or another node is serving the targets.
    *
-   * @param unwanted polled periodically; this method fails once it returns true
+   * @param unwanted polled periodically; if it returns true, this method fails
    * @throws IOException if this node has to serve but cannot
    */
   void begin(ClusterNode node, BooleanSupplier unwanted) throws IOException {
@@ -162,19 +164,22 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     end();
   }
 
-  /** The activity of the head during one incarnation of the node. */
+  /** The work of this service during one incarnation of the node. */
   private final class Term {
     private final ClusterNode node;
 
-    /** Completes when this term must end. */
+    /** Completes when the service must stop working for this incarnation of the node. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
-    /** Completes when it is known which node serves the targets without a mode. */
+    /** Completes when this node knows which node serves the failover targets. */
     private final CompletableFuture<Void> decided = new CompletableFuture<>();
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
 
-    /** Completes when the targets with a mode are being served, or cannot be served at present. */
+    /**
+     * Completes when this node has started serving the multi-head targets, or has found that it
+     * cannot serve them at present.
+     */
     private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
 
     /** The kinds of target for which initiator requests may be in flight on this node. */
@@ -185,7 +190,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Returns whether it is known which node serves the targets without a mode. Waits briefly for
+     * Returns whether this node knows which node serves the failover targets. Waits briefly for
      * that decision.
      */
     boolean isDecided() throws ExecutionException, InterruptedException {
@@ -230,7 +235,10 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       }
     }
 
-    /** Waits for at most the given time, and returns whether the term must end. */
+    /**
+     * Waits for at most the given time, and returns whether the service must stop working for this
+     * incarnation of the node.
+     */
     private boolean awaitStop(Duration time) {
       try {
         return Await.ends(over, time);
@@ -241,8 +249,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not
-     * ready as broken, but do not treat it as broken while the portal is closed.
+     * Waits for missing arrays before the portals are opened. An initiator treats a disk as broken
+     * if the disk reports that it is not ready, but not if the portal is merely closed.
      */
     private void awaitArrays(BooleanSupplier done) {
       long until = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
@@ -271,8 +279,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       String trouble = "node %s cannot serve targets together with other nodes now".formatted(name);
       try {
         serveWithOthers(gates);
-      } catch (IOException
-          | IllegalStateException e) { // The node may still hold a lock from its previous attempt.
+      } catch (IOException | IllegalStateException e) {
+        // The node may still hold a lock from its previous attempt.
         if (!over.isDone()) {
           LOG.log(Level.ERROR, "{0}: {1}", trouble, e.getMessage());
         }
@@ -347,8 +355,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Waits as a standby. Returns true once this node holds the lock, or false if the term must
-     * end.
+     * Waits as a standby. Returns true once this node holds the lock, or false if the service must
+     * stop.
      */
     private boolean standBy(Lock lock, IscsiTargetHandoverPolicy handover) {
       if (over.isDone()) {
@@ -379,8 +387,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Serves the targets without a mode. Returns when this node may no longer be the head and no
-     * initiator request is in flight.
+     * Serves the failover targets. Returns once this node can no longer be sure that it is the
+     * active head, and no initiator request is in flight.
      */
     private void serveAlone(ClusterLunAdmissionManager gates, IscsiTargetHandoverPolicy handover)
         throws IOException {

@@ -11,8 +11,8 @@ import java.lang.System.Logger.Level;
 import java.util.Set;
 
 /**
- * Creates the targets that the node's configuration specifies. An array that is not in use yet
- * becomes a LUN once it is assembled.
+ * A utility that creates the targets from the node's configuration. If an array is not in use yet,
+ * it becomes a LUN once it is assembled.
  */
 final class ConfiguredLunCreator {
   private static final System.Logger LOG = System.getLogger(ConfiguredLunCreator.class.getName());

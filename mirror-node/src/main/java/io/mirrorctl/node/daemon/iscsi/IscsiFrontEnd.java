@@ -36,8 +36,8 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI front end of a node. The front end manages the node's targets, their portals and, in a
- * cluster, the node's role as a head.
+ * The iSCSI front end of a node. The front end manages the node's targets and their portals. In a
+ * cluster, it also manages the node's role as a head (a node that serves the cluster's targets).
  *
  * <p>Threading: safe to call from any thread once the front end is serving.
  */
@@ -200,9 +200,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the components that use the cluster, in dependency order. The target watcher precedes
-   * the arrays, because NBD clients must not write to an array that has become a LUN in the
-   * meantime.
+   * Returns the components that use the cluster, in dependency order. The target watcher comes
+   * before the arrays, because an array may have become a LUN in the meantime, and NBD clients must
+   * not write to a LUN.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
     ClusterIscsiTargetService last = head;
@@ -233,9 +233,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the {@code targets} entries of a configuration file that reproduces the current state.
-   * The list is empty for a cluster node without portals, because such a node cannot start with
-   * configured targets.
+   * Returns the current targets as {@code targets} entries for a configuration file. The list is
+   * empty for a cluster node without portals, because a cluster node cannot start if it has
+   * configured targets but no portals.
    */
   public List<Map<String, Object>> configEntries() {
     if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {
@@ -297,7 +297,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     return portals.map(Portals::traffic).orElse(Map.of());
   }
 
-  /** Returns the iSCSI part of the line that a node prints when it is ready to serve. */
+  /**
+   * Returns the iSCSI part of the startup message, which a node prints when it is ready to serve.
+   */
   @Override
   public String readyWords() {
     if (portals.isEmpty()) {

@@ -30,7 +30,7 @@ final class IscsiHeadEventReporter {
   /** The master of each LUN, keyed by array name. */
   private final Map<String, String> masters = new HashMap<>();
 
-  /** The head to which the interlink has been reported as down, if any. */
+  /** The peer head that the last interlink outage report named, if the outage is still ongoing. */
   private Optional<String> reportedDown = Optional.empty();
 
   /** The peer head that the interlink is expected to reach. */
@@ -45,10 +45,10 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports changes of the masters and of the interlink. Must be called periodically.
+   * Reports changes of the LUN masters and of the interlink. Must be called periodically.
    *
-   * @param isInReserve whether the interlink connects two other heads, and is therefore expected to
-   *     be down on this node
+   * @param isInReserve whether the interlink connects two other heads; if true, the link is
+   *     expected to be down on this node
    */
   void poll(IscsiHeadsStatus now, boolean isInReserve) {
     for (IscsiHeadsStatus.Lun lun : now.luns()) {
@@ -67,8 +67,9 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports each head that has no address of its own, unless the previous call already listed that
-   * head. The caller must periodically pass all heads that currently have no address of their own.
+   * Reports each iSCSI head that has no address of its own, unless the previous call already listed
+   * that head. The caller must call this method periodically, and must pass every head that
+   * currently has no address of its own.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

@@ -10,17 +10,18 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The logic that decides when the active head hands its failover targets to a standby head after
- * losing an array. A standby head holds a shared lock while it runs every array that those targets
- * need. The active head steps down only if a standby head holds that lock. An array that no head
- * can reach therefore does not disrupt the other LUNs.
+ * The policy that decides when the active iSCSI head hands its failover targets to a standby head.
+ * A handover is considered when the active head has lost an array. A standby head holds a shared
+ * lock as long as it runs every array that the failover targets need. The active head steps down
+ * only if a standby head holds the shared lock. If no head can reach an array, the other LUNs are
+ * therefore not disrupted.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */
 final class IscsiTargetHandoverPolicy {
   /**
-   * How long an array must be missing before a failover, so that merely restarting the array does
-   * not cause one.
+   * How long an array must be missing before a failover starts. The delay keeps a mere restart of
+   * the array from causing a failover.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(3);
 

@@ -23,8 +23,8 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private static final BlockSizes DEFAULT_BLOCK_SIZES = new BlockSizes(512, 4096, 32 << 20);
 
   /**
-   * How long an array that has not been found yet is still expected, because disks can come up
-   * later than their node.
+   * How long the device still expects an array that has not been found yet. Disks can come up later
+   * than their node.
    */
   private static final long DISK_WAIT_MILLIS = 30_000;
 
@@ -43,8 +43,8 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. Both predicates are evaluated before an array is used, and not again while
-   * the array remains in use.
+   * Creates the device. The device evaluates both predicates before it starts using an array, and
+   * does not evaluate them again as long as the array remains in use.
    *
    * @param isFit whether the LUN may use an array
    * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is

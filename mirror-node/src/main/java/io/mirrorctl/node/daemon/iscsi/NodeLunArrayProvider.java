@@ -55,8 +55,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * Maintains the LUN label of an array. Even an array that is not a LUN of this node may have a
-   * label, which a later {@code target map} command needs.
+   * Maintains the LUN label of an array. An array may have a label even if it is not a LUN of this
+   * node. A later {@code target map} command needs the label.
    */
   private static void maintainLabel(RunningArray array) {
     try {
@@ -92,7 +92,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         array.request().coherent());
   }
 
-  /** Returns whether it is certain that no I/O started by a dead node can still reach the array. */
+  /** Returns whether the array is guaranteed to be safe from late I/O that a dead node started. */
   private boolean isTakeoverComplete(RunningArray array) {
     if (membership.isEmpty() || array.shared().isEmpty()) {
       return true;
@@ -210,7 +210,10 @@ final class NodeLunArrayProvider implements LunArrayProvider {
     claims.release(array);
   }
 
-  /** LUN labels that are stored in the note area on the disks of the arrays that this node uses. */
+  /**
+   * The LUN labels of the arrays that this node uses. Each label is stored on the array's disks, in
+   * the note area.
+   */
   private record DiskLabels(
       String node, RunningArrayRegistry arrays, Optional<ClusterMembership> membership)
       implements LunLabelStore {

@@ -50,8 +50,8 @@ final class Portals implements Closeable {
    * Starts accepting initiators.
    *
    * @param shows a callback that advertises the targets at the given addresses. The callback runs
-   *     before the first initiator connects, because an initiator that finds no target may stop
-   *     retrying permanently.
+   *     before the first initiator connects, because an initiator may give up permanently if it
+   *     finds no target.
    */
   synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
     IscsiServer now = server;
@@ -71,8 +71,8 @@ final class Portals implements Closeable {
   }
 
   /**
-   * Stops accepting initiators for one kind of target. If the portals are no longer needed,
-   * commands in flight are completed and all initiators are disconnected. If the other kind of
+   * Stops accepting initiators for one kind of target. If the portals are no longer needed, this
+   * method completes the commands in flight and disconnects all initiators. If the other kind of
    * target still needs the portals, the sessions continue, and the caller must end them.
    */
   synchronized void close(Side side) throws IOException {

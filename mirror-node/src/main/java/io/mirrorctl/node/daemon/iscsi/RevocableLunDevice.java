@@ -20,7 +20,7 @@ final class RevocableLunDevice extends MeteredDevice {
   private final Env env;
 
   /**
-   * Creates the medium.
+   * Creates the device.
    *
    * @param array a device that fails all requests once it has been closed
    */

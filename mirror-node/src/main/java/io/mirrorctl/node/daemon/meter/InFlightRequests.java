@@ -8,9 +8,9 @@ import java.util.concurrent.atomic.LongAdder;
 /**
  * A tracker for the number of requests in flight and the age of the oldest one. Requests are
  * grouped by start time into two generations, so that a request costs two counter updates and no
- * lock. A new generation begins only when all requests of the older generation have completed. Any
- * request of the older generation started before the newer generation began, which gives a lower
- * bound on its age.
+ * lock. A new generation begins only when all requests of the older generation have completed.
+ * Every request of the older generation started before the newer generation began. The start of the
+ * newer generation therefore gives a lower bound for the age of an older request.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -76,8 +76,8 @@ public final class InFlightRequests {
   }
 
   /**
-   * Returns the number of requests of a generation that are in flight. The result is never too low,
-   * because the completions are read first.
+   * Returns the number of in-flight requests in a generation. The result is never too low, because
+   * this method reads the completion count before the start count.
    */
   private long count(int generation) {
     long over = ended[generation].sum();

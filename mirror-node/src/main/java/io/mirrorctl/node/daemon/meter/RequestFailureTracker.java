@@ -23,8 +23,9 @@ public final class RequestFailureTracker {
   private static final Duration QUIET_PERIOD = Duration.ofSeconds(10);
 
   /**
-   * The latest failure of each kind of request (read, write or flush). The key is the latency
-   * histogram of that kind, which also counts its successes.
+   * The latest failure of each kind of request (read, write or flush). Each key is the latency
+   * histogram for one kind of request; the histogram also counts the successful requests of that
+   * kind.
    */
   private final Map<LatencyHistogram, LastFailure> latest = new ConcurrentHashMap<>();
 
@@ -67,7 +68,7 @@ public final class RequestFailureTracker {
 
   /**
    * Returns the cause of the latest unresolved failure. A failure is unresolved if it is recent, or
-   * if no request of the same kind has succeeded since.
+   * if no request of the same kind has succeeded after it.
    */
   public Optional<String> unresolved() {
     return latest.entrySet().stream()

@@ -110,8 +110,8 @@ public final class LunWriteProtection {
   private record ExportWithWriters(String export, List<String> writers) {}
 
   /**
-   * Tries to claim an array. Returns an export that prevents the claim, in which case nothing has
-   * changed.
+   * Tries to claim an array for use as a LUN. If an export prevents the claim, returns that export
+   * and changes nothing.
    */
   private Optional<ExportWithWriters> tryClaim(UUID array) {
     lock.lock();
@@ -193,8 +193,8 @@ public final class LunWriteProtection {
   }
 
   /**
-   * Returns whether the NBD clients of all nodes are prevented from writing to an array until
-   * {@link #release} is called.
+   * Returns whether an array is write-protected against the NBD clients of all nodes. The
+   * protection lasts until {@link #release} is called.
    */
   public boolean isExclusive(UUID array) {
     lock.lock();

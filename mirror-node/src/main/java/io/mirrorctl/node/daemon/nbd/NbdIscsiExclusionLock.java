@@ -21,10 +21,10 @@ import java.util.function.IntFunction;
 
 /**
  * The cluster lock that prevents NBD clients and iSCSI initiators from writing to the same array.
- * The lock is named {@code users} in the array's lockspace. A node with NBD clients that may write
- * holds the lock in CW mode. A node that knows the array to be a LUN holds the lock in PR mode,
- * which is incompatible with CW. A node whose clients have disconnected keeps CW until another node
- * requests PR, so that the clients can reconnect without a lock request.
+ * The lock is named {@code users} in the array's lockspace. A node holds the lock in CW mode if its
+ * NBD clients may write. A node holds the lock in PR mode if it knows that the array is a LUN. PR
+ * is incompatible with CW. After a node's clients have disconnected, the node keeps CW until
+ * another node requests PR, so that the clients can reconnect without a lock request.
  *
  * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and
  * {@link #release} block.
@@ -113,8 +113,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
 
   /**
    * Waits for the answer to a client's request for write access. The answer is NO only if this node
-   * knows the array to be a LUN. Another node's PR lock is not enough, because that node may have
-   * died or may fail to create the LUN.
+   * knows that the array is a LUN. Another node's PR lock is not enough for a NO, because that node
+   * may have died or may fail to create the LUN.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -161,8 +161,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Returns whether the NBD clients of all nodes are prevented from writing until {@link #release}
-   * is called.
+   * Returns whether the array is write-protected against the NBD clients of all nodes. The
+   * protection lasts until {@link #release} is called.
    */
   boolean isReserved() {
     return lock.granted().equals(Optional.of(LockMode.PR));

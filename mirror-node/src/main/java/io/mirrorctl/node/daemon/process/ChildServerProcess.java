@@ -67,8 +67,8 @@ public final class ChildServerProcess {
   /**
    * Waits until the process is serving.
    *
-   * @throws IOException with the process's output, if it exits or does not become ready in time; in
-   *     the latter case it may still be running
+   * @throws IOException if the process exits or does not become ready in time. The message includes
+   *     the process's output. After a timeout, the process may still be running
    */
   public void awaitReady(Env env) throws IOException, InterruptedException {
     long since = env.millis();

@@ -164,9 +164,9 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Returns an ID for the storage that changes only if the disk is replaced or the host reboots.
-   * While the ID is unchanged, no acknowledged write has been lost: even after the server is
-   * killed, each such write is on the disk or in the kernel's cache.
+   * Returns a storage ID that changes only if the disk is replaced or the host reboots. An
+   * unchanged ID means that no acknowledged write has been lost. Even if the server was killed,
+   * every acknowledged write is on the disk or in the kernel's cache.
    */
   private static UUID storage(Path disk, Env env) throws IOException {
     String boot;
@@ -222,8 +222,8 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Announces the shutdown to the nodes, so that they stop using the disk before {@link #close} and
-   * their clients do not stall.
+   * Notifies the nodes that this server will shut down. The nodes can stop using the disk before
+   * {@link #close} is called, which keeps client I/O from stalling.
    *
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */

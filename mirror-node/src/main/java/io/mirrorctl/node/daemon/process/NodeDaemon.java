@@ -178,13 +178,15 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the start to be cancelled. A
-   * cancelled start assembles no further arrays and fails. If the node loses its session or is
-   * ejected during startup, the start is retried, unless the previous attempt could not be cleaned
-   * up completely. The start fails if the node is not in its cluster after two minutes.
+   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the caller to cancel the
+   * startup. After a cancellation, this method assembles no more arrays and fails.
    *
-   * @param unwanted returns whether the start is cancelled; polled before each array and while the
-   *     node waits to join its cluster
+   * <p>If the node loses its session or is ejected during startup, this method tries again. A retry
+   * requires that the failed attempt was cleaned up completely. This method fails if the node is
+   * not in its cluster after two minutes.
+   *
+   * @param unwanted returns whether the startup is cancelled; polled before each array is
+   *     assembled, and during the wait to join the cluster
    */
   public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier unwanted)
       throws IOException, InterruptedException {
@@ -228,8 +230,8 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Handles the loss of cluster membership during startup. Returns when no I/O to the node's
-   * clustered arrays remains.
+   * Handles the loss of cluster membership during startup. This method blocks until all I/O to the
+   * node's clustered arrays has ended.
    */
   void awaitHalted(String reason) throws IOException {
     arrays.halted(reason);
@@ -280,7 +282,8 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Creates an array for the node's cluster if it has one, and for its host otherwise.
+   * Creates an array. The array belongs to the node's cluster, or to the host if the node is
+   * standalone.
    *
    * @param wanted the array, with its disks given by their {@linkplain DiskOpener#name names}
    */
@@ -300,9 +303,9 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Returns the block device of an array for programs in this process. Closing the device has no
-   * effect. Requests fail while the array is offline. After the array restarts, the next flush
-   * fails if earlier writes were not flushed.
+   * Returns a block device through which code in this process can access an array. Closing the
+   * device has no effect. Requests fail while the array is offline. If the array restarts with
+   * unflushed writes, the first flush after the restart fails.
    */
   public BlockDevice device(String array) throws IOException {
     return RestartTolerantArrayDevice.named(array, arrays);
@@ -318,7 +321,10 @@ public final class NodeDaemon implements Closeable {
     return events.listen(listener, env.io());
   }
 
-  /** Includes the problems of the host's attachments in the node's health. The query may block. */
+  /**
+   * Registers a query that returns the problems of the block devices attached on this host. The
+   * node includes the returned problems in its health report. The query may block.
+   */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     health.watchAttachments(query);
   }
@@ -342,7 +348,7 @@ public final class NodeDaemon implements Closeable {
 
   /**
    * Returns the addresses at which iSCSI initiators connect, with the ports that the system chose.
-   * The list is empty while another node of the cluster serves the initiators.
+   * The list is empty if another node of the cluster currently serves the initiators.
    */
   public List<Endpoint> iscsiAddresses() {
     return iscsi.addresses();
@@ -384,9 +390,10 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Terminates the node without leaving its cluster. The other nodes and the disks of clustered
-   * arrays see the same effect as if the process had been killed. The node's I/O has ended when
-   * this method returns. Arrays that only this node uses are stopped.
+   * Terminates the node without leaving the cluster. To the other nodes, and on the disks of
+   * clustered arrays, the termination looks as if the process had been killed. The node's I/O has
+   * ended when this method returns. This method stops the arrays that are not shared with other
+   * nodes.
    */
   public synchronized void kill() {
     if (closed) {

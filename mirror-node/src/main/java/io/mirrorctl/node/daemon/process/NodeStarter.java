@@ -31,8 +31,8 @@ final class NodeStarter {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * The latest time after the start at which a retry may begin, in milliseconds. The last attempt
-   * joins the cluster or fails within another minute.
+   * The time limit for beginning a retry, in milliseconds since startup began. The last attempt
+   * takes at most one more minute to join the cluster or fail.
    */
   private static final long LAST_TRY_MILLIS = 60_000;
 
@@ -114,7 +114,7 @@ final class NodeStarter {
   }
 
   /**
-   * Makes the node serve, and closes it if that fails.
+   * Starts the node's services, and closes the node if the services fail to start.
    *
    * @throws MembershipLostException if the node lost its membership and has been cleaned up
    *     completely

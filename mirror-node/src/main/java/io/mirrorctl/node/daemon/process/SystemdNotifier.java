@@ -106,7 +106,8 @@ public final class SystemdNotifier {
 
   /**
    * Extends the stop timeout periodically, until the returned future is cancelled. The service
-   * manager kills a process that does not repeat the extension; see {@code systemd.service(5)}.
+   * manager kills a stopping process unless the process keeps extending the timeout; see {@code
+   * systemd.service(5)}.
    *
    * @param advancing returns whether the shutdown is making progress; checked before each
    *     extension, so that a hung process is still killed
@@ -185,8 +186,8 @@ public final class SystemdNotifier {
     }
 
     /**
-     * Builds the {@code sockaddr_un} for a socket name. No terminator follows the name, because the
-     * length of the address marks the end of an abstract name.
+     * Builds the {@code sockaddr_un} for a socket name. The name is not NUL-terminated, because the
+     * address length determines where an abstract socket name ends.
      */
     private static MemorySegment address(Arena arena, byte[] path) {
       MemorySegment address = arena.allocate(Short.BYTES + path.length);

@@ -24,8 +24,8 @@ record DirtyChunkMap(int slot, long dirtyChunks, String cells) {
   private static final int CELLS = 120;
 
   /**
-   * Reads the maps of the given slots from an in-sync disk. The reads bypass the array, which
-   * neither waits for them nor counts them.
+   * Reads the dirty chunk maps of the given bitmap slots from an in-sync disk. This method reads
+   * the disk directly, so the array does not wait for the reads or count them.
    */
   static List<DirtyChunkMap> of(
       RunningArray array, List<ArrayDetail.Slot> slots, RunningArrayRegistry arrays)

@@ -28,8 +28,8 @@ final class HttpConnection {
   private final long sinceMillis;
 
   /**
-   * Whether the client's request is being processed. Otherwise the server is waiting for the
-   * client.
+   * True if the server is processing the client's request, and false if the server is waiting for
+   * the client.
    */
   private volatile boolean answering;
 
@@ -106,10 +106,10 @@ final class HttpConnection {
   }
 
   /**
-   * Returns whether the server is waiting for the client. The server waits if the client has not
-   * sent its whole request, is not reading the response, or stays connected after receiving the
-   * response, as streaming clients do. Returns false if the client's data has arrived but is still
-   * unread because this host is busy.
+   * Returns whether the server is waiting for the client. The server waits when the request is
+   * incomplete or the client is not reading the response. The server also waits when a client, such
+   * as a streaming client, stays connected after the response. This method returns false if the
+   * client's data has arrived and this host has been too busy to read the data.
    */
   boolean isWaitingForClient() {
     if (streaming) {

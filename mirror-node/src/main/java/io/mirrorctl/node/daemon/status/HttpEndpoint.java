@@ -206,8 +206,8 @@ public final class HttpEndpoint implements Closeable {
   }
 
   /**
-   * Serves the status page and its event stream. For clients that do not accept HTML, the response
-   * at {@code /} is unchanged from earlier releases.
+   * Serves the status page and its event stream. A client that requests {@code /} and does not
+   * accept HTML gets the same response as in earlier releases.
    */
   private static Optional<Page> statusPage(HttpRequest request, StatusPageFeed live) {
     return switch (request.path()) {

@@ -23,8 +23,8 @@ public final class Metric {
   }
 
   /**
-   * The builder to which every metric is added when it is created, so that no metric can be missing
-   * from {@link #ALL}.
+   * The builder for {@link #ALL}. Every metric is added to this builder on creation, so the list is
+   * always complete.
    */
   private static final ImmutableList.Builder<Metric> REGISTERED = ImmutableList.builder();
 
@@ -268,14 +268,17 @@ public final class Metric {
   }
 
   /**
-   * Returns the name used in queries. The series of a histogram add a suffix such as {@code
-   * _bucket}.
+   * Returns the metric name that Prometheus queries use. For a histogram, each time series has this
+   * name plus a suffix such as {@code _bucket}.
    */
   public String name() {
     return type == Type.COUNTER ? name + "_total" : name;
   }
 
-  /** Returns the family name for the Prometheus library, which adds the suffixes. */
+  /**
+   * Returns the name of the metric family, without suffixes. The Prometheus library appends the
+   * suffixes to this name.
+   */
   String family() {
     return name;
   }
@@ -290,7 +293,10 @@ public final class Metric {
     return labels;
   }
 
-  /** Returns the labels with the given values, which are in the same order as the names. */
+  /**
+   * Pairs the label names of this metric with the given values. The values must be in the same
+   * order as the names.
+   */
   Labels labels(String... values) {
     return Labels.of(labels.toArray(String[]::new), values);
   }

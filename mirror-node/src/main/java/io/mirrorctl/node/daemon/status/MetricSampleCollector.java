@@ -19,8 +19,8 @@ import java.util.Map;
 /** A collector that assembles metric samples into Prometheus snapshots. */
 final class MetricSampleCollector {
   /**
-   * The samples by metric and labels. If an array goes offline while its metrics are being
-   * collected, the same labels may be added twice, and the last sample is kept.
+   * The samples, keyed by metric and then by labels. An array that goes offline during collection
+   * may produce two samples with the same labels. The map keeps the later of two such samples.
    */
   private final Map<Metric, Map<Labels, Double>> values = new LinkedHashMap<>();
 

@@ -140,8 +140,9 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   }
 
   /**
-   * Returns the reasons why the node is not ready: each configured or remembered array that is not
-   * running, and the lack of cluster membership or a valid lease.
+   * Returns the reasons why the node is not ready. The list has one entry for each configured or
+   * remembered array that is not running. The list also has an entry if the node is not a member of
+   * its cluster or has no valid lease.
    */
   @Override
   public List<String> notReady() {

@@ -151,8 +151,8 @@ final class StatusPageCollector {
   }
 
   /**
-   * Merges a node's resync ranges into one window for display. The ranges are always close
-   * together.
+   * Merges a node's resync ranges into one window for display. The resync ranges of one node are
+   * always close together.
    */
   private static Window window(String node, List<SectorRange> ranges) {
     return Window.of(

@@ -32,8 +32,8 @@ final class StatusPageFeed {
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
   /**
-   * How long a collected state is cached. The time is slightly less than the event interval, so
-   * that each event has a fresh state.
+   * How long the collected node state is cached. The cache time is slightly shorter than the
+   * interval between server-sent events, so that each event carries fresh data.
    */
   private static final long FRESH_MILLIS = 900;
 

@@ -55,7 +55,8 @@ record StatusPageModel(
       String state) {}
 
   /**
-   * A resync window: a range that another node is copying and in which this node does not write.
+   * A resync window, which is a range of the array that another node is copying. This node does not
+   * write to the range.
    */
   record Window(String node, long fromBytes, long toBytes) {
     static Window of(String node, SectorRange range) {

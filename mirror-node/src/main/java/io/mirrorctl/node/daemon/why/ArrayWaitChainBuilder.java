@@ -22,8 +22,8 @@ final class ArrayWaitChainBuilder {
   private static final String ACK = "ack";
 
   /**
-   * The maximum length of a chain of lock waits. The length is limited because clients parse JSON
-   * only to a limited nesting depth.
+   * The maximum length of a chain of lock waits. The limit exists because the JSON parsers of
+   * clients accept only a limited nesting depth.
    */
   private static final int MAX_DEPTH = 4;
 
@@ -105,8 +105,8 @@ final class ArrayWaitChainBuilder {
   }
 
   /**
-   * Returns whether the command is a check or repair that is already running. Such a command takes
-   * a long time but is not waiting for anything.
+   * Returns whether the command is a check or repair that is already running. A running check or
+   * repair takes a long time but is not blocked.
    */
   private boolean isRunningScan(WaitChainInputSnapshot.Command command) {
     return array.working().filter(action -> command.text().startsWith(action + " ")).isPresent();
@@ -264,7 +264,8 @@ final class ArrayWaitChainBuilder {
 
   /**
    * Returns whether a lock entry represents a real wait. A node that receives broadcasts is
-   * normally queued on its own acknowledgment lock, and that entry does not count as a wait.
+   * normally queued on its own acknowledgment lock. Queuing on the node's own acknowledgment lock
+   * does not count as a wait.
    */
   private static boolean isWait(ArrayLockReport.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));

@@ -55,7 +55,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   private final RunningAdminCommandTracker commands;
   private final Env env;
 
-  /** The time at which each slot was first seen to be waiting for a takeover. */
+  /** For each slot that awaits a takeover, the time at which this node first noticed the wait. */
   private final Map<AbandonedSlot, Long> awaitingTakeoverSince = new ConcurrentHashMap<>();
 
   private Future<?> samplingTask = CompletableFuture.completedFuture(null);
@@ -147,8 +147,8 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   }
 
   /**
-   * Returns what is waiting and what it is waiting for, either for the named array or, if no name
-   * is given, for all arrays and the node.
+   * Returns the blocked operations and their causes. If a name is given, the result covers only the
+   * named array. Without a name, the result covers all arrays and the node.
    */
   public List<BlockedOperation> why(Optional<String> name) throws IOException {
     List<NotRunningArray> away =
@@ -189,8 +189,9 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   }
 
   /**
-   * Returns a disk that still has outstanding writes from an array that is being stopped. The array
-   * is looked up in the cluster layer, because the node has already removed it from its own list.
+   * Returns a disk on which a stopping array still has outstanding writes. This method finds the
+   * array through the cluster layer, because a stopping array is no longer in the node's list of
+   * arrays.
    */
   private Optional<String> diskWithPendingWrites(String array) {
     try {

@@ -65,8 +65,8 @@ record NodeWaitChainBuilder(WaitChainInputSnapshot seen) {
   }
 
   /**
-   * Returns a waiter that explains why this node's I/O is paused, or empty if the I/O is not
-   * paused.
+   * Returns an entry for the {@code why} report that explains why this node's I/O is paused.
+   * Returns empty if the I/O is not paused.
    */
   private Optional<BlockedOperation> hold(ClusterSnapshot cluster) {
     return cluster
@@ -110,7 +110,10 @@ record NodeWaitChainBuilder(WaitChainInputSnapshot seen) {
                         .formatted(lease.leftMillis())));
   }
 
-  /** Returns the waits for nodes that are presumed down but have not been declared dead yet. */
+  /**
+   * Returns a blocked operation for each node that is presumed down but has not been declared dead
+   * yet.
+   */
   private static List<BlockedOperation> dying(ClusterSnapshot cluster) {
     return cluster.peers().stream().flatMap(peer -> dying(peer).stream()).toList();
   }

@@ -7,16 +7,16 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Builds wait chains from a snapshot of a node's state. A wait chain links a waiting request or
- * command to the cause of its wait, and each cause to its own cause. A wait that appears as the
- * cause of another wait is not reported again on its own.
+ * Builds wait chains from a snapshot of a node's state. A wait chain starts with a blocked request
+ * or command, and follows the causes of the delay one by one. If one wait causes another, the
+ * report lists the causing wait only inside the chain.
  *
  * <p>Threading: each instance is used once, by one thread.
  */
 final class WaitChainBuilder {
   /**
-   * The minimum duration of a wait that is reported. Shorter waits are normal as long as the node
-   * has its lease.
+   * The minimum time that a wait must last to be reported. Shorter waits are normal, provided that
+   * the node has a valid lease.
    */
   static final long MIN_REPORTED_MILLIS = 1000;
 
@@ -28,7 +28,10 @@ final class WaitChainBuilder {
     this.node = new NodeWaitChainBuilder(seen);
   }
 
-  /** Returns all waiters. The list is empty if nothing has been waiting for at least a second. */
+  /**
+   * Returns all blocked operations. The list is empty if no operation has waited for a second or
+   * longer.
+   */
   static List<BlockedOperation> of(WaitChainInputSnapshot seen) {
     return new WaitChainBuilder(seen).all();
   }
@@ -47,8 +50,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether the node has no valid lease. Waits are then reported however short they are,
-   * because the wait is replaced by a new one whenever the node halts or rejoins.
+   * Returns whether the node has no valid lease. Without a lease, even very short waits are
+   * reported, because a new wait replaces the old one whenever the node halts or rejoins.
    */
   private boolean isWithoutLease() {
     return seen.cluster()
@@ -58,7 +61,7 @@ final class WaitChainBuilder {
         .isPresent();
   }
 
-  /** Removes the waiters that already appear as a cause of an earlier waiter. */
+  /** Removes each blocked operation that an earlier entry in the list already names as a cause. */
   private static List<BlockedOperation> withoutDuplicates(List<BlockedOperation> all) {
     List<BlockedOperation> kept = new ArrayList<>();
     for (BlockedOperation waiter : all) {
@@ -79,8 +82,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether the waiter is a problem of the node that has already been reported for an
-   * array.
+   * Returns whether {@code waiter} is a node-wide problem that {@code before} already reports for
+   * an array.
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);

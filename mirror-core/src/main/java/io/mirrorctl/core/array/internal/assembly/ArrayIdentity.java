@@ -10,19 +10,19 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * The properties on which the nodes that share an array must agree before any of them assembles it.
+ * The array properties that all nodes must agree on before any node assembles a shared array.
  *
  * @param uuid the UUID of the array
- * @param kind the type of its bitmap; only arrays with a clustered bitmap can be shared
+ * @param kind the type of the array's bitmap; only arrays with a clustered bitmap can be shared
  * @param slots the number of nodes that can use the array concurrently; 0 without a clustered
  *     bitmap
- * @param unit the largest sector size of the members in bytes, which is the smallest request on a
- *     shared array
+ * @param unit the largest sector size of the members in bytes, which is also the minimum request
+ *     size on a shared array
  * @param chunkBytes the number of bytes that one bit of the bitmap covers; 0 without a bitmap
  * @param sizeBytes the size of the array
- * @param keepsRedo whether the end of the array is reserved for atomic writes, which every node has
- *     to know
- * @param keepsChecksums whether the array has checksums, which every node has to maintain
+ * @param keepsRedo whether the end of the array is reserved for atomic writes. Every node must know
+ *     about the reservation
+ * @param keepsChecksums whether the array has checksums. Every node must maintain the checksums
  */
 public record ArrayIdentity(
     UUID uuid,

@@ -52,7 +52,7 @@ public final class AssembledArrayState {
   private final MemberSet members;
   private final BitmapHeader header;
 
-  /** The slots for whose bits this node is responsible. */
+  /** The bitmap slots that this node is responsible for. */
   private final IntPredicate ours;
 
   private final boolean bitmapLost;
@@ -86,12 +86,13 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Reads the disks for the node that the cluster port represents. If no other node is using the
-   * array, this node is responsible for all bitmap slots; otherwise it is responsible only for its
-   * own slot. A standalone node refuses a clustered array unless the options allow it.
+   * Reads the disks on behalf of the node that the cluster port represents. If no other node is
+   * using the array, this node is responsible for all bitmap slots. If another node is using the
+   * array, this node is responsible only for its own slot. A standalone node refuses a clustered
+   * array unless the options permit clustered arrays.
    *
-   * @param name the name of the array, which is used to exclude the disks of other arrays when the
-   *     array may start with missing members
+   * @param name the name of the array. If the array may start with missing members, the name is
+   *     used to exclude the disks of other arrays
    */
   public static AssembledArrayState read(
       String name,
@@ -172,8 +173,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Refuses an on-disk layout if it is ambiguous, or if writing to it would damage metadata from
-   * newer programs.
+   * Refuses an on-disk layout that is ambiguous. Also refuses a layout if writes would damage
+   * metadata that a newer program has stored.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -254,8 +255,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether the disk has a bitmap that its superblock does not record, because a node died
-   * before updating the superblock.
+   * Returns whether the disk has a bitmap that the superblock does not mention. An unrecorded
+   * bitmap remains when a node dies before updating the superblock.
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
@@ -285,9 +286,9 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the header of slot 0 of an in-sync member, or null. The returned events_cleared is the
-   * maximum over all slots of all in-sync members, because bits that any node has cleared count as
-   * cleared.
+   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned
+   * events_cleared is the highest value in any slot on any in-sync member, because a bit counts as
+   * cleared if any node has cleared it.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -357,8 +358,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the chunk size for a bitmap that is recreated in the space of the old one, or exists
-   * only in memory.
+   * Returns the chunk size for a bitmap that is recreated in the old bitmap's space. The same size
+   * applies to a bitmap that exists only in memory.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
@@ -423,8 +424,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the largest sector size, in bytes, of all members that the array has or may get. The
-   * result is at least 512. Smaller requests need a read-modify-write.
+   * Returns the largest sector size of the array's current and possible future members, in bytes.
+   * The result is at least 512. A request smaller than the result needs a read-modify-write.
    */
   public int unit() {
     return unit(plan);
@@ -451,8 +452,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether the array has a bitmap that cannot be fully trusted. In that case, the whole
-   * array is resynced, and the bitmap header is marked as stale until all bits are set on the
+   * Returns whether the array has a bitmap that cannot be fully trusted. An untrusted bitmap causes
+   * a resync of the whole array. The bitmap header is marked as stale until all bits are set on the
    * members.
    */
   public boolean isBitmapLost() {
@@ -467,7 +468,9 @@ public final class AssembledArrayState {
     return isAnyOlder;
   }
 
-  /** Returns the highest trace counter of a bitmap slot on any disk. */
+  /**
+   * Returns the highest trace (rollback detection counter) that any disk stores for a bitmap slot.
+   */
   public RollbackDetectionCounter lastTrace(int slot) {
     return traces.last(slot);
   }
@@ -521,8 +524,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Clears the slots that this node has adopted. This node's own slot must already hold their bits
-   * durably.
+   * Clears the bitmap slots that this node has taken over. The bits of those slots must already be
+   * stored durably in this node's own slot.
    */
   public void clearAdoptedSlots(MemberWriteDispatcher writes, int own, long leastTrace)
       throws IOException {

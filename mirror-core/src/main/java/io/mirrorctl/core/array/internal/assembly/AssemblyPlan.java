@@ -45,10 +45,10 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area
-   * is maintained}. A program that is unaware of the redo area clears this record on all
-   * superblocks before it writes data. A remaining record therefore proves that no such program has
-   * written to the array.
+   * Returns whether any superblock still has the flag that says that {@linkplain
+   * Superblock#keepsRedo the redo area is maintained}. A program that is unaware of the redo area
+   * clears the flag on all superblocks before writing data. A remaining flag therefore proves that
+   * only programs that know the redo area have written to the array.
    */
   public boolean keepsRedo() {
     return placed.stream()
@@ -116,8 +116,8 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged, because evidence that every disk needs a rebuild
-   * is inconclusive.
+   * sync, this method returns the plan unchanged. Evidence is considered inconclusive if it
+   * suggests that every disk needs a rebuild.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -194,10 +194,11 @@ public record AssemblyPlan(
   }
 
   /**
-   * Determines the state of a disk whose own superblock records no role. The number of a removed
-   * disk is marked as faulty. However, Linux discards that mark and may give the number to another
-   * disk, in which case the event counts decide. Linux lets the event counts of spares lag, so in a
-   * non-clustered array a disk without a role remains a spare.
+   * Determines the state of a disk whose own superblock records no role. When a disk is removed,
+   * the other superblocks record its device number as faulty. However, Linux discards the faulty
+   * entry and may give the number to another disk. If the faulty entry is gone, the event counts
+   * determine the disk's state. Linux lets the event counts of spares lag, so in a non-clustered
+   * array a disk without a role remains a spare.
    */
   private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
@@ -227,16 +228,16 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns the state of a spare that was given a role but whose superblock was not updated. Such a
-   * disk holds no data.
+   * Returns the state of a spare that was given a role before its own superblock could be updated.
+   * The spare holds no data yet.
    */
   public static MemberState activated(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);
   }
 
   /**
-   * Returns whether a fresher disk has the same number, which was reassigned while this disk was
-   * offline.
+   * Returns whether this disk's device number was reassigned to a more up-to-date disk during this
+   * disk's absence.
    */
   private static boolean isSuperseded(CandidateDisk candidate, List<CandidateDisk> all) {
     Superblock own = candidate.superblock();
@@ -266,7 +267,7 @@ public record AssemblyPlan(
     return new Placed(candidate, -1, new MemberState.Faulty(cause));
   }
 
-  /** Turns each replacement whose original is not present into an ordinary member. */
+  /** Turns a replacement disk into an ordinary member if the disk being replaced is absent. */
   private static void settleReplacements(List<Placed> placed) {
     placed.replaceAll(place -> {
       if (!(place.state() instanceof MemberState.Recovering r) || !r.replacement()) {

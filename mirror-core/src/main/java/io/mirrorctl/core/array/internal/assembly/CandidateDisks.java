@@ -53,11 +53,11 @@ final class CandidateDisks {
   /**
    * Reads the disks.
    *
-   * @param name the name of the array; if disks of several arrays are present, those whose
-   *     superblocks have this name are selected
-   * @param run whether to exclude disks that cannot be members, instead of refusing them
-   * @param force whether to accept disks that may have been reused for something else since they
-   *     were members; with {@code run}, such disks are still excluded unless no other disk remains
+   * @param name the name of the array. If disks of several arrays are present, the method selects
+   *     the disks whose superblocks have this name
+   * @param run whether to exclude disks that cannot be members, instead of failing with an error
+   * @param force whether to accept former members that may have been reused for another purpose.
+   *     With {@code run}, possibly reused disks are still excluded unless no other disk remains
    */
   static CandidateDisks read(
       String name, List<? extends BlockDevice> devices, boolean run, boolean force)
@@ -128,8 +128,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that
-   * another member is free of that data. Must be called while no node writes.
+   * Schedules a rebuild of disks that were accepted by force and hold foreign data. The rebuild is
+   * scheduled only if another member holds no foreign data. No node may write to the array during
+   * this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();

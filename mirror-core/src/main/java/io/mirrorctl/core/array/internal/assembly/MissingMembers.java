@@ -126,8 +126,8 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member that was being replaced by a disk that is now missing. The
-   * replacement may have completed, and the old member's own superblock would not record that.
+   * Returns an available member whose replacement disk is missing. The replacement may have
+   * finished. The old member's own superblock would not record the completion.
    */
   private Optional<Placed> replacing() {
     return placed.stream()

@@ -14,18 +14,18 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A detector for disks of an array that were rolled back to an older state, such as a snapshot. The
- * detector compares the {@link RollbackDetectionCounter} counter of each bitmap slot, because event
- * counts increase only when the array starts and stops.
+ * A detector for disks that were rolled back to an older state, such as a snapshot. The detector
+ * compares the trace ({@link RollbackDetectionCounter}) of each bitmap slot, because event counts
+ * increase only when the array starts and stops.
  *
- * <p>A rollback is not detected if the older state dates from the period between the last trace
- * update and a crash, which is at most 5 s. The chunks written in that period are dirty and are
- * resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
+ * <p>The detector misses a rollback to a state from between the last trace update and a crash. That
+ * period lasts at most 5 s. The chunks written in that period are dirty and are resynced, but newer
+ * writes to those chunks may be lost. An array without a bitmap has no traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<RollbackDetectionCounter>> bySlot = new HashMap<>();
 
-  /** Reads the traces of all slots of these disks. */
+  /** Reads the traces of all bitmap slots on the given disks. */
   public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
     RollbackDetection traces = new RollbackDetection();
     for (CandidateDisk candidate : candidates) {
@@ -43,8 +43,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Reads one trace. An unreadable trace counts as absent, because an array does not need traces to
-   * start.
+   * Reads the trace of one bitmap slot. An unreadable trace is treated as absent, because an array
+   * can start without traces.
    */
   private static RollbackDetectionCounter read(CandidateDisk candidate, int slot)
       throws IOException {
@@ -58,7 +58,9 @@ public final class RollbackDetection {
     }
   }
 
-  /** Returns the highest trace of a slot on any disk, so that no trace value is reused. */
+  /**
+   * Returns the highest trace that any disk stores for a slot, so that no trace value is reused.
+   */
   RollbackDetectionCounter last(int slot) {
     return bySlot.values().stream()
         .map(found -> of(found, slot))
@@ -70,8 +72,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Schedules a rebuild of rolled-back disks from the current members. Must be called while no node
-   * writes.
+   * Schedules a rebuild of rolled-back disks from the current members. No node may write to the
+   * array during this call.
    */
   AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
     List<AssemblyPlan.Placed> placed = new ArrayList<>();
@@ -134,8 +136,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether the bitmap of a current member marks every chunk that has changed since the
-   * older disk's state. This is the case if none of those bits has been cleared.
+   * Returns whether a current member's bitmap covers every chunk that differs on the older disk.
+   * The bitmap covers all changed chunks if none of their bits has been cleared.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = bySlot.get(older);

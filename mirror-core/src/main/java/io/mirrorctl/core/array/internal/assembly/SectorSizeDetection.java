@@ -45,12 +45,13 @@ final class SectorSizeDetection {
   /**
    * Infers the sector size that clients have seen so far, for an array that records no sector size.
    *
-   * <p>Linux presents the largest sector size of the members. Earlier releases of mirrorctl did the
-   * same for clustered arrays, but presented 512 bytes for all other arrays. Superblock timestamps
-   * with microseconds identify those releases, because Linux and mdadm store whole seconds. If both
-   * Linux and an earlier release have used the array, the array keeps 512 bytes.
+   * <p>Linux presents the largest sector size of the members. Earlier releases of mirrorctl
+   * presented the largest size for clustered arrays, but 512 bytes for all other arrays. A
+   * superblock timestamp with microseconds identifies an earlier mirrorctl release, because Linux
+   * and mdadm store whole seconds. If both Linux and an earlier release have used the array, the
+   * array keeps 512 bytes.
    *
-   * @param trace the latest trace in the array's bitmap
+   * @param trace the latest trace (rollback detection counter) in the array's bitmap
    */
   static SectorSize infer(AssemblyPlan plan, BitmapKind kind, RollbackDetectionCounter trace) {
     Superblock freshest = plan.freshest();

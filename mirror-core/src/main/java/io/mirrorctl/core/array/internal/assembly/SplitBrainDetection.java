@@ -65,10 +65,11 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns the members in use, and the former members that one of them may have removed. A member
-   * can be removed only by another member that its own superblock lists. A disk whose superblock
-   * lists none of the returned members has therefore continued on its own. If a listed member is
-   * unavailable, that member is assumed to have made the removal.
+   * Returns the members in use, and the former members that one of the returned members may have
+   * removed. Only a disk that is listed in a member's own superblock can remove that member. If a
+   * disk's superblock lists none of the returned members, the disk has therefore continued on its
+   * own. If a listed member is unavailable, the unavailable member is assumed to have made the
+   * removal.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -93,26 +94,26 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether this disk and the freshest disk each dropped the other. That is the case if the
-   * freshest superblock records an unfinished removal of this disk, and this disk's superblock
-   * gives the freshest disk no role. This disk's event count may still be lower, because a change
-   * may take several attempts.
+   * Returns whether this disk and the freshest disk each dropped the other. A mutual drop has two
+   * signs: the freshest superblock records an unfinished removal of this disk, and this disk's
+   * superblock gives the freshest disk no role. This disk may still have the lower event count,
+   * because a change may take several attempts.
    */
   private static boolean continuedInstead(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
         && own.roleOf(freshest.devNumber()) >= own.raidDisks();
   }
 
-  /** Returns the numbers of the members that a superblock lists besides its own disk. */
+  /** Returns the device numbers of the other members that a disk's superblock lists. */
   private static IntStream otherMembers(Superblock own) {
     return IntStream.range(0, own.devRoles().length())
         .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks());
   }
 
   /**
-   * Returns whether a disk may have been used on its own since it left the array. That is the case
-   * if the disk's superblock lists no other member, or lists no member in the roles that are now in
-   * sync.
+   * Returns whether a disk may have been used on its own after leaving the array. The result is
+   * true if the disk's superblock lists no other member, or lists no member in the roles that are
+   * now in sync.
    */
   public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

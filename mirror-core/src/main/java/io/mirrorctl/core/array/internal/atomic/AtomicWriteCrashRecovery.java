@@ -16,11 +16,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The recovery step that completes the atomic writes that a crash interrupted. The replay runs when
- * an array starts and no other node is using the array. A program that is unaware of atomic writes
- * may have used the array since the crash. Such a program may have written newer data to the same
- * ranges, and its own data to the redo area. After such use, nothing is replayed, and any partly
- * applied write is reported.
+ * The recovery step that replays atomic writes that were interrupted by a crash. The replay runs
+ * when an array starts and no other node is using the array. A program that is unaware of atomic
+ * writes may have used the array since the crash. That program may have written newer data to the
+ * same ranges, and may have stored ordinary data in the redo area. If an unaware program has used
+ * the array, this class replays nothing and reports any partly applied write.
  */
 public final class AtomicWriteCrashRecovery {
   private final RedoAreaReservation redo;
@@ -68,8 +68,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Starts using the redo area of an array that other nodes are already using. Those nodes, rather
-   * than this one, complete the interrupted writes of dead nodes.
+   * Starts using the redo area of an array that other nodes are already using. The other nodes
+   * complete the interrupted writes of dead nodes; this node does not.
    */
   private void join() throws IOException {
     redo.hide(
@@ -144,8 +144,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns whether the redo area can be used. An unusable area is exposed to clients, as it will
-   * be on nodes that join later.
+   * Returns whether the redo area can be used. This node exposes an unusable area to clients, and
+   * nodes that join later also expose the area.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);

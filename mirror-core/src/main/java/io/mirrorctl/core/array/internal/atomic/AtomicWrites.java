@@ -20,17 +20,17 @@ import java.nio.ByteBuffer;
 import java.util.Optional;
 
 /**
- * The implementation of atomic writes, which take effect completely or not at all: for every
- * reader, on every member, and after a power failure.
+ * The implementation of atomic writes. An atomic write takes effect completely or not at all. This
+ * guarantee holds for every reader, on every member, and after a power failure.
  *
  * <p>An atomic write stores the data in the array's {@link RedoArea}, writes the data in place, and
  * then clears the redo record. Each step is durable before the next one begins. The range stays
  * locked until the record is cleared, because a replay of the write could otherwise overwrite newer
  * data.
  *
- * <p>The previous content of the range is read first, so that it can be restored if the write
- * fails. An atomic write therefore fails on a block that no member can read, until an ordinary
- * write has rewritten that block.
+ * <p>An atomic write first reads the range's old content, so that the content can be restored after
+ * a failure. An atomic write therefore fails if no member can read one of its blocks. An ordinary
+ * write to the unreadable block makes atomic writes possible again.
  */
 public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
@@ -119,10 +119,10 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   }
 
   /**
-   * Performs the write while the caller holds the range locks. Buffers are allocated only here, so
-   * writes that wait for the locks use no memory.
+   * Performs the write. The caller must hold the range locks. Buffers are allocated only in this
+   * method, so writes that wait for the locks use no memory.
    *
-   * @param skip the number of unchanged bytes in the span before the data
+   * @param skip the number of unchanged bytes between the start of the span and the new data
    */
   private void writeHeld(RedoSlot place, long start, int span, int skip, ByteBuffer from)
       throws IOException {
@@ -189,8 +189,8 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   }
 
   /**
-   * Returns whether the range still has its old content. A sector that cannot be written may never
-   * have been changed by the write.
+   * Returns whether the range still has its old content. If a sector cannot be written, the failed
+   * write may have left the sector unchanged.
    */
   private boolean hasOldContent(long start, ByteBuffer old) {
     ByteBuffer now = ByteBuffer.allocate(old.limit());
@@ -203,8 +203,8 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   }
 
   /**
-   * Clears the redo record so that no node replays the write. If that cannot be ensured, halts the
-   * array so that nothing else is written to the range.
+   * Clears the redo record so that no node replays the write. If the record cannot be cleared
+   * reliably, this method halts the array to prevent further writes to the range.
    */
   private void clearRecord(RedoSlot place) throws IOException {
     try {

@@ -72,8 +72,9 @@ public final class DeadNodeAtomicWriteReplayer {
   }
 
   /**
-   * Fails if another node is copying the range. Waiting could deadlock, because the copying node
-   * may need the cluster token to continue, and the caller holds the token.
+   * Fails if another node is copying the range. Waiting for the copy could deadlock, because the
+   * caller holds the token (the array's cluster-wide change lock) and the copying node may need the
+   * token.
    */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

@@ -24,10 +24,10 @@ import java.util.UUID;
  * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden
  * from clients.
  *
- * <p>The content of the area is valid as long as the superblocks record that the program that wrote
- * them maintains the area. Every program updates the superblocks before writing data. While that
- * record is present, no program that is unaware of the area can therefore have written to the
- * array.
+ * <p>A flag in the superblocks says that the last writing program maintains the redo area. The
+ * area's content is valid as long as the flag is set. Every program updates the superblocks before
+ * writing data. A flag that is still set therefore proves that only programs that know the area
+ * have written to the array.
  */
 public final class RedoAreaReservation {
   private static final System.Logger LOG = System.getLogger(RedoAreaReservation.class.getName());
@@ -102,7 +102,7 @@ public final class RedoAreaReservation {
     return new RedoSlot(data, where, number, uuid);
   }
 
-  /** Returns the area that the label at the end of the array describes. */
+  /** Returns the redo area, as described by the label at the end of the array. */
   Optional<RedoArea> find() throws IOException {
     long at = RedoArea.labelAt(data.wholeBytes());
     return at <= 0
@@ -131,8 +131,8 @@ public final class RedoAreaReservation {
    * Sets whether the content of the redo area is valid, and records the setting in the superblocks
    * before returning.
    *
-   * @throws IOException if the area is to become valid while other nodes are using the array, among
-   *     other causes
+   * @throws IOException if the setting cannot be changed. For example, the area cannot become valid
+   *     if other nodes are using the array
    */
   void keep(boolean value) throws IOException {
     usable = false;
@@ -162,9 +162,9 @@ public final class RedoAreaReservation {
   }
 
   /**
-   * Fills the area with zeroes if this is the last node that uses the array. Must be called after
-   * clients have stopped writing. A zeroed area is recognizably free of client data, even after
-   * another program has used the array.
+   * Fills the redo area with zeroes if this is the last node that uses the array. Must be called
+   * after clients have stopped writing. The zeroes show that the area holds no client data, even if
+   * another program uses the array in the meantime.
    */
   public void zeroIfLastUser() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;

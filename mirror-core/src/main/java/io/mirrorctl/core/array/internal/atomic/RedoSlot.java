@@ -85,8 +85,8 @@ final class RedoSlot {
 
   /**
    * Passes the stored write to the handler like {@link #read}, but first copies the record to all
-   * members. A caller that replays the write needs these copies, because the member that was read
-   * may have the only copy and could fail during the replay.
+   * members. A replay needs a copy on every member: otherwise one member may have the only copy,
+   * and that member could fail during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);

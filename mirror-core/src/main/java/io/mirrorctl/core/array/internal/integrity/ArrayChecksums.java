@@ -39,18 +39,18 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
- * The manager of an array's checksums, which turns them on and off. Checksums identify the correct
- * copy when the members differ; see docs/protocols/checksums.md.
+ * The manager that turns an array's checksums on and off. Checksums identify the correct copy when
+ * the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label stored after the array's data records that checksums are enabled. The checksums are
- * valid as long as the superblocks of all in-sync members state that the program that wrote them
- * maintains checksums. Linux and earlier releases rewrite the superblocks before they write data.
- * Using the array with either program therefore invalidates the checksums, which are then
- * recomputed.
+ * <p>A label, stored after the array's data, records that checksums are enabled. Each superblock
+ * states whether the program that wrote it maintains checksums. The checksums are valid as long as
+ * the superblocks of all in-sync members declare checksum support. Linux and earlier releases
+ * rewrite the superblocks before they write data. Using the array with Linux or an earlier release
+ * therefore invalidates the checksums, and they are recomputed afterwards.
  *
  * <p>Threading: any thread. The thread that turns checksums on or off holds the permit to copy data
- * and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while
- * their I/O is paused.
+ * and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} during
+ * a pause in their I/O.
  */
 public final class ArrayChecksums implements PeerChecksumRequestHandler {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
@@ -254,8 +254,9 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
 
   /**
    * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
-   * stay off unless all in-sync members have the label. Otherwise, a disk that was offline or a
-   * spare when checksums were turned off could turn them on again.
+   * stay off unless all in-sync members have the checksum label. A disk may still have an old label
+   * if it was offline or a spare when checksums were turned off, and that label alone must not turn
+   * them on again.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
@@ -464,7 +465,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   /**
    * Shrinks the array. All checksums are recomputed, because the space for the new checksum area
    * holds client data until the size has changed. A crash during the operation leaves checksums
-   * off, and the next assembly reports that.
+   * off, and the next assembly reports that they are off.
    */
   public void whileShrinking(IoTask resize) throws IOException {
 
@@ -591,8 +592,8 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Adopts the marks of a slot whose node can no longer write. A mark flags a checksum page as
-   * outdated.
+   * Adopts the outdated-page marks of a slot whose node can no longer write. Each mark flags one
+   * checksum page as outdated.
    */
   public void adopt(int slot) throws IOException {
     ChecksumComponents on = kept.orElse(null);

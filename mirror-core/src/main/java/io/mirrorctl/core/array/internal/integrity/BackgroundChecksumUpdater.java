@@ -14,19 +14,19 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * The background maintenance of checksums. The maintenance stores <em>notes</em>, which are
- * checksums that exist only in memory, in their pages. It also computes the checksums of stale
- * blocks and unknown pages from the data, which is called <em>filling</em>. The resync package
- * decides when and how fast pages are filled.
+ * The component that maintains checksums in the background. It stores checksums that exist only in
+ * memory (<em>notes</em>) in their pages. It also computes missing checksums from the data, which
+ * is called <em>filling</em>; filling applies to stale blocks and unknown pages. The resync package
+ * decides when and how fast missing checksums are computed.
  *
- * <p>On a shared array, each node fills the pages that it has marked as outdated. A <em>turn</em>
- * is the period in which a node holds the permit to copy data. The node stores each page in the
- * same turn in which it filled the page, so pages are stored in the order in which their data was
- * read. If a stored page does not reflect a write, the node that performed the write still has the
- * page marked as outdated.
+ * <p>On a shared array, each node computes the checksums of the pages that it has marked as
+ * outdated. A <em>turn</em> is the period in which a node holds the permit to copy data. A node
+ * computes and stores a page without releasing the permit in between, so pages are stored in the
+ * order in which their data was read. If a stored page does not reflect a write, the node that
+ * performed the write still has the page marked as outdated.
  *
- * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may
- * be called from any thread.
+ * <p>Threading: one thread does the work that needs the permit, and another calls {@link #tick}.
+ * The other methods may be called from any thread.
  */
 public final class BackgroundChecksumUpdater {
   private static final System.Logger LOG =
@@ -45,8 +45,8 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The number of ticks in an aging period. The checksums of a page that clients keep writing are
-   * computed after one to two periods.
+   * The number of ticks in an aging period. If clients keep writing to the data of a page, the
+   * page's checksums are computed after one to two periods.
    */
   private static final int AGING_TICKS = 12;
 
@@ -210,9 +210,9 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A
-   * checksum page whose bitmap bits are set would be invalid after a crash, so such a page is
-   * stored only to free memory.
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. If the
+   * bitmap bits for a checksum page are set, the page would be invalid after a crash, so this
+   * method stores that page only to free memory.
    *
    * @param besideClients whether clients have issued requests since the previous call
    */

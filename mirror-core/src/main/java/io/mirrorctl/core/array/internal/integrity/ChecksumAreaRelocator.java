@@ -28,14 +28,15 @@ import java.util.concurrent.Executor;
  * An operation that moves the checksum area to the new end of a growing array, so that the existing
  * checksums stay valid.
  *
- * <p>The checksum pages are copied while clients keep running. The marks that flag outdated pages
- * change with every write. The marks are therefore copied while I/O is paused on all nodes, just
- * before the superblocks are written. The array size in the superblocks determines which label is
- * used, so the switch to the new area is atomic.
+ * <p>Clients keep running during the copy of the checksum pages. The marks that flag outdated pages
+ * change with every write. The outdated-page marks are therefore copied during an I/O pause on all
+ * nodes, just before the superblocks are written. The array size in the superblocks determines
+ * which checksum label is used, so the switch to the new area is atomic.
  *
- * <p>If the array grows by less than the size of the area, the new area overwrites the old one. An
- * interruption can then lose checksums, which are computed again. An interruption never leaves an
- * incorrect checksum, because every block of an area records its own position.
+ * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
+ * one. If the areas overlap, an interrupted move can lose checksums, and the lost checksums are
+ * computed again. An interruption never leaves an incorrect checksum, because every block of an
+ * area records its own position.
  *
  * <p>Threading: the caller ensures that no node stores pages.
  */
@@ -118,7 +119,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
     table.grow(to, true);
   }
 
-  /** Writes the marks and the label of the new area. */
+  /** Writes the outdated-page marks and the label of the new checksum area. */
   @Override
   public List<ParallelMemberIo.Failure> resizing(MemberSet set) {
 
@@ -165,8 +166,8 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   }
 
   /**
-   * Returns one block of marks for the new area. In its own slot, this node also marks the pages of
-   * all new data blocks as outdated.
+   * Returns one block of outdated-page marks for the new area. In its own slot, this node also
+   * marks the pages of all new data blocks as outdated.
    */
   private BitSet newMarks(int slot, int index) {
     var block = new BitSet();

@@ -11,17 +11,17 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A tracker of how much of an array has checksums. The tracker polls the marks with which other
- * nodes flag checksum pages as outdated. It also scans the stored pages once for blocks without a
- * checksum, so that the missing checksums can be computed. Blocks lack a checksum after partial
- * writes by earlier releases, or if their page is damaged on all members.
+ * A tracker of how much of an array has checksums. The tracker polls which checksum pages other
+ * nodes have marked as outdated. The tracker also scans the stored pages once for blocks without a
+ * checksum, so that the missing checksums can be computed. A block lacks a checksum if an earlier
+ * release wrote only part of it, or if its checksum page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
 final class ChecksumCoverageTracker {
   /**
-   * The maximum number of pages that one scan step reads again because other nodes have stored
-   * them.
+   * The maximum number of pages that one scan step rereads. A page is reread after another node has
+   * stored it.
    */
   private static final int MAX_REREADS = 64;
 
@@ -54,7 +54,7 @@ final class ChecksumCoverageTracker {
     this.hints = hints;
   }
 
-  /** Reads the next block of the marks with which other nodes flag pages as outdated. */
+  /** Reads the next block of the other nodes' outdated-page marks. */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();
     pollMarks(nextMarkBlock++);

@@ -175,11 +175,11 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Verifies data that was read from a shared array under a range lock. The range lock is released
-   * during a repair, because a repair needs the permit to copy data, and the holder of the permit
-   * may be waiting for the locked range.
+   * Verifies data that was read from a shared array under a range lock. This method releases the
+   * range lock during a repair. A repair needs the permit to copy data, and the permit's holder may
+   * be waiting for the locked range.
    *
-   * @return whether the range was released, in which case the caller must read again
+   * @return whether the range lock was released; if true, the caller must read again
    */
   @Override
   public boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {

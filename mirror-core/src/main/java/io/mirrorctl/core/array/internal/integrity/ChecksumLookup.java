@@ -28,8 +28,8 @@ import java.util.stream.LongStream;
  * #authoritative Authoritative} checksums are read again from all members, and may be used to
  * repair data.
  *
- * <p>Threading: any thread, outside the I/O gate. On a shared array, the caller holds the permit to
- * copy data, and the cache was cleared when the permit was acquired.
+ * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
+ * the caller holds the permit to copy data, and the cache was cleared when the permit was acquired.
  */
 public final class ChecksumLookup {
 
@@ -173,9 +173,9 @@ public final class ChecksumLookup {
 
   /**
    * Removes the checksums of blocks whose data may have changed without new checksums being
-   * recorded. These are the blocks in chunks that need a resync and, after a failed flush, all
-   * blocks. This method must be called after the checksums are obtained, because a resync discards
-   * the checksums of a chunk before it records the chunk as in sync.
+   * recorded. A block is affected if its chunk needs a resync; after a failed flush, all blocks are
+   * affected. The caller must obtain the checksums first and call this method afterwards, because a
+   * resync discards a chunk's checksums before it records the chunk as in sync.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

@@ -25,15 +25,15 @@ import java.util.function.Supplier;
 import java.util.stream.LongStream;
 
 /**
- * A guard that prevents client requests from interfering with recovery on an array that has
- * checksums and is not shared.
+ * A guard that prevents client requests from interfering with recovery. The guard applies only to
+ * an unshared array that has checksums.
  *
  * <ul>
  *   <li>A resync may choose any in-sync member as its source, so a read must not return data that
  *       only some members hold (I10). A read therefore waits for overlapping writes, and reconciles
  *       blocks that await a resync.
- *   <li>A write to part of a block discards the block's checksum, so the block is verified before
- *       such a write.
+ *   <li>A write to part of a block discards the block's checksum, so the guard verifies the block
+ *       before a partial write.
  * </ul>
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.

@@ -149,8 +149,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Returns a copy of the block that matches the checksum, if any member has one. A valid checksum
-   * proves that the block is unchanged, so even a member that is being rebuilt may supply the copy.
+   * Returns a copy of the block that matches the checksum, if any member has one. Even a member
+   * that is being rebuilt may supply the copy, because a valid checksum shows that the block is
+   * unchanged.
    */
   private Optional<ByteBuffer> correctCopy(
       long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
@@ -195,8 +196,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * Verifies the data that is about to replace unreadable sectors of one block. If the data is
    * corrupt and another member's copy matches the checksum, the data is corrected from that copy.
    *
-   * @return false if the data is corrupt and cannot be corrected, so that the unreadable copy may
-   *     be the only correct one
+   * @return false if the data is corrupt and cannot be corrected; the unreadable copy may then be
+   *     the only correct one
    */
   @Override
   public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
@@ -337,8 +338,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * A reporter that counts the blocks that did not match their checksums since the array was
-   * assembled, and emits events for them. At most one event per minute is reported for each
+   * A reporter of checksum mismatches. The reporter counts the mismatched blocks since the array
+   * was assembled, and emits events for them. At most one event per minute is reported for each
    * combination of event type and disk.
    *
    * <p>Threading: any thread.

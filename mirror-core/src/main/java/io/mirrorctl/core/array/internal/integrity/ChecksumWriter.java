@@ -28,16 +28,16 @@ import org.jspecify.annotations.Nullable;
 /**
  * A writer that stores this node's checksum state on the members, so that every valid checksum on
  * disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated
- * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. There is no
- * journal. Three rules maintain the invariant:
+ * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer
+ * uses no journal. Three rules keep the stored checksums consistent with the data:
  *
  * <ul>
- *   <li>A chunk's bitmap bit is cleared only after every checksum page that was outdated by a write
- *       to the chunk is durably marked.
- *   <li>A page's mark is cleared only when the page is durable on all members and no new checksum
- *       for the page is pending in memory.
- *   <li>Checksum pages change only while every role is in sync, and a member that is rebuilt
- *       receives all pages.
+ *   <li>A write to a chunk makes some checksum pages outdated. The chunk's bitmap bit is not
+ *       cleared until all of those pages are durably marked as outdated.
+ *   <li>A page's outdated mark is cleared only when the page is durable on all members and no new
+ *       checksum for the page is pending in memory.
+ *   <li>Checksum pages change only if every role is in sync. A member that is rebuilt receives all
+ *       pages.
  * </ul>
  *
  * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
@@ -45,8 +45,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class ChecksumWriter {
   /**
-   * The distance in pages below which pending pages are written in one request, together with the
-   * pages between them.
+   * The merge threshold, in pages. If two changed pages are closer than this distance, one request
+   * writes both of them and the pages in between.
    */
   private static final int MERGE_DISTANCE_PAGES = 32;
 
@@ -182,8 +182,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Makes this node's marks for outdated pages durable, and only then clears the marks of the given
-   * slots.
+   * Makes this node's outdated-page marks durable. After the marks are durable, clears the marks of
+   * the given slots.
    */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -298,9 +298,9 @@ final class ChecksumWriter {
   }
 
   /**
-   * Copies the next batch of checksum pages to the members that are being rebuilt. After the last
-   * page, copies the outdated-page marks of all slots instead. The existing checksums of those
-   * members may be outdated, even if the members were re-added using the bitmap.
+   * Copies the next batch of checksum pages to the members that are being rebuilt. Once all pages
+   * are copied, this method copies the outdated-page marks of all slots. A member under rebuild may
+   * have outdated checksums, even if it was re-added using the bitmap.
    *
    * @return the page at which to continue, or -1 if the copy is complete
    */

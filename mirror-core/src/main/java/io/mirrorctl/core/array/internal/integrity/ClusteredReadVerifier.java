@@ -15,16 +15,16 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The verification of reads on a shared array, which has up to three steps:
+ * A verifier for reads on a shared array. The verification has up to three steps:
  *
  * <ol>
  *   <li>The data is returned if it matches the cached checksum (its {@linkplain ReadChecksumCache
  *       hint}), or if no checksum is cached.
- *   <li>Otherwise the members are compared. If the members agree, another node has written the
- *       block.
- *   <li>If the members differ in two comparisons, the block is <em>disputed</em>. Only then does
- *       the read take cluster locks, which stop all writes to the block while the {@link
- *       ChecksumVerifier} determines the correct copy.
+ *   <li>If the data does not match the cached checksum, the members are compared. If the members
+ *       agree, another node has written the block.
+ *   <li>If the members differ in two comparisons, the block is <em>disputed</em>. A read takes
+ *       cluster locks only for a disputed block. The cluster locks stop all writes to the block
+ *       until the {@link ChecksumVerifier} has determined the correct copy.
  * </ol>
  *
  * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
@@ -148,9 +148,9 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Suspends verification for a while for the disputed blocks in which the members still differ, so
-   * that further reads of those blocks take no locks. This method is called at the end of step 3,
-   * while the cluster locks are still held.
+   * Temporarily suspends the verification of disputed blocks whose copies still differ, so that
+   * further reads of those blocks take no locks. This method is called at the end of step 3 (the
+   * check under cluster locks), before the locks are released.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -91,8 +91,8 @@ public final class DamageLog {
   }
 
   /**
-   * Returns the collector for the copies that recovery overwrites without being able to verify that
-   * they are incorrect.
+   * Returns the collector that archives copies of data before recovery overwrites them. The
+   * collector receives the copies that recovery cannot prove to be incorrect.
    */
   public DiscardedDataArchiver discarded() {
     return discarded;

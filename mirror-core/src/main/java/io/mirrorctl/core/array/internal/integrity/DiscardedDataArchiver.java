@@ -11,10 +11,10 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A collector for the copies that recovery overwrites without being able to verify that they are
- * incorrect. The copies are passed to an archive, so that an operator can undo a wrong choice.
- * Recovery starts during assembly, before an archive can be attached, so the first copies wait in
- * memory.
+ * A collector that archives copies of data before recovery overwrites them. The collector receives
+ * the copies that recovery cannot prove to be incorrect. The archive lets an operator restore a
+ * copy if recovery chose wrongly. Recovery starts during assembly, before an archive can be
+ * attached, so the first copies wait in memory.
  *
  * <p>Threading: any thread.
  */

@@ -42,8 +42,8 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether the computation of checksums has ever reached this block. The computation has
-   * not reached newly added space, where the members are expected to differ.
+   * Returns whether the checksum computation has ever reached this block. For newly added space the
+   * result is false, and the members are expected to differ there.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

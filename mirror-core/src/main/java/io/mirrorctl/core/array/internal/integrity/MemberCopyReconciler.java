@@ -44,8 +44,9 @@ public final class MemberCopyReconciler {
   private final boolean isShared;
 
   /**
-   * The checksum pages that were never stored and cover chunks that await a resync. Caching this
-   * fact avoids repeated page reads on a new array. Guarded by this.
+   * The checksum pages that have never been stored and whose chunks still need a resync.
+   * Remembering these pages avoids repeated page reads on a new array. Guarded by this object's
+   * monitor.
    */
   private final BitSet blankPages = new BitSet();
 

@@ -141,7 +141,10 @@ public final class MemberRangeBuffers implements AutoCloseable {
     return Maps.toMap(images.keySet(), leg -> blocks(leg, block, 1));
   }
 
-  /** Returns the key of a member's image, or of the first image if that member has none. */
+  /**
+   * Returns the wanted member if a copy of the range was read from that member. If no copy was read
+   * from the wanted member, returns the member that supplied the first copy.
+   */
   MirrorLeg legOf(Optional<MirrorLeg> wanted) {
     return images.keySet().stream()
         .filter(leg -> wanted.isPresent() && leg.member() == wanted.get().member())

@@ -10,9 +10,9 @@ import java.util.List;
 
 /**
  * A record of this node's writes to sectors that another node has recently checked for damage. The
- * other node's findings arrive seconds later, and are obsolete where this node has written in the
- * meantime. A node finds damage only inside its resync window, so a write after the end of that
- * window supersedes the findings.
+ * other node's findings arrive seconds after its check. A finding is obsolete if this node has
+ * overwritten the sector in the meantime. A node finds damage only inside its resync window, so a
+ * write supersedes the findings if it happens after that window has ended.
  *
  * <p>Threading: any thread; no method blocks.
  */

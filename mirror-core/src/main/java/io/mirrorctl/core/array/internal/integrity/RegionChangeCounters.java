@@ -4,9 +4,10 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * Counters for the writes and repairs in each region of an array. A reader compares a range's stamp
- * before and after a read to prove that nothing changed during the read. Regions share counters, so
- * a different stamp does not prove that the range changed.
+ * Counters for the writes and repairs in each region of an array. The counters of a range yield a
+ * value called a stamp. If a range has the same stamp before and after a read, nothing in the range
+ * changed during the read. Regions share counters, so a different stamp does not prove that the
+ * range changed.
  *
  * <p>Threading: any thread; no method blocks.
  */

@@ -11,10 +11,11 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * A detector for reads that return corrupt data although the member stores the correct data, as
- * happens with a faulty cable or controller. In such a case, verification reads the block again and
- * finds nothing to repair. The first read was wrong if verification changes the client's data
- * although the block was neither written nor repaired in the meantime.
+ * A detector for reads that return corrupt data although the member stores the correct data. A
+ * faulty cable or controller can cause these reads. After a corrupt transfer, verification reads
+ * the block again and finds nothing to repair. The detector concludes that the first read was wrong
+ * if two conditions hold: verification changed the client's data, and the block was neither written
+ * nor repaired in the meantime.
  *
  * <p>Threading: any thread.
  *
@@ -34,8 +35,8 @@ public record TransientCorruptionDetector(
   }
 
   /**
-   * Returns the change stamp of a range, with which {@link #verify} detects concurrent writes. The
-   * stamp must be taken before the read starts.
+   * Returns the current change count (stamp) of a range. {@link #verify} uses the stamp to detect
+   * concurrent writes. The caller must obtain the stamp before the read starts.
    */
   @Override
   public long stamp(SectorRange range) {

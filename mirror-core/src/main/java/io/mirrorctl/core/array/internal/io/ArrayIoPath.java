@@ -103,7 +103,7 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Limits clients to the given size. From then on, no client read sees a partially completed
+   * Limits clients to the given size. After this call, no client read sees a partially completed
    * write.
    */
   public void limitClientSize(long bytes) {
@@ -322,9 +322,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns whether the part must be read again because a write started or failed during the read.
-   * A repeat is needed only if the part was read from a member other than the one that a resync
-   * would copy from.
+   * Returns whether a part of a read must be repeated because a write started or failed during the
+   * read. No repeat is needed if the part was read from the member that a resync would use as its
+   * source.
    */
   boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -342,8 +342,8 @@ public final class ArrayIoPath {
 
   /**
    * Removes overwritten sectors from the bad-block logs on disk, so that the new data stays
-   * readable after a power failure. While the members may differ, the logs on disk are left
-   * unchanged, because readers and the resync rely on them.
+   * readable after a power failure. As long as the members may differ, this method leaves the logs
+   * on disk unchanged, because readers and the resync rely on those logs.
    */
   private void recordRepairedSectors() throws IOException {
     if (members.current().hasRepairedSectors() && bitmap.neededChunks() == 0) {
@@ -352,8 +352,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns the extents of a range. The extents of each part come from the member from which that
-   * part would be read.
+   * Returns the extents of a range. For each part of the range, this method queries the member that
+   * would serve a read of that part.
    */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     List<BlockDevice.Extent> all = new ArrayList<>();

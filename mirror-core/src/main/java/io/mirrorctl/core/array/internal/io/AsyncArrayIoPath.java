@@ -33,8 +33,9 @@ import org.jspecify.annotations.Nullable;
  */
 public final class AsyncArrayIoPath {
   /**
-   * The number of I/O threads at which this class stops starting requests. Further requests run on
-   * the threads of the NBD or iSCSI server, which limits the number of those threads.
+   * The limit on I/O threads. When the limit is reached, this class stops starting requests.
+   * Further requests run on the threads of the NBD or iSCSI server, and that server limits its own
+   * thread count.
    */
   static final int MAX_THREADS = 256;
 
@@ -130,8 +131,9 @@ public final class AsyncArrayIoPath {
     }
 
     /**
-     * Starts the write, or first requests that its bitmap bits be made durable. Returns false if
-     * the write must wait for anything other than the bitmap.
+     * Starts the write. If the write's bitmap bits are not durable yet, this method first requests
+     * that they be made durable. Returns false if the write must wait for anything other than the
+     * bitmap.
      */
     private boolean start(Batch batch) {
       return counted.tryStart() ? startCounted(batch) : counted.startFirst(batch, this);

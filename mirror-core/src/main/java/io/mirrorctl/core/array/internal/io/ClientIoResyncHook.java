@@ -7,9 +7,9 @@ import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
- * A hook through which a higher-level feature, such as checksums, keeps client requests consistent
- * with a resync that may select any in-sync member as its source. While the feature is off, no
- * request is affected.
+ * A hook that keeps client requests consistent with a resync. A higher-level feature, such as
+ * checksums, needs the hook if its resync may select any in-sync member as the source. When the
+ * feature is off, the hook affects no request.
  */
 public interface ClientIoResyncHook {
   /** Returns whether a read has to lock its range and call {@link #reconcile}. */

@@ -3,10 +3,13 @@ package io.mirrorctl.core.array.internal.io;
 import java.nio.ByteBuffer;
 
 /**
- * Data that reads have to return although it is not on the members. A read-only array uses an
- * overlay for interrupted writes that it cannot complete.
+ * An overlay of data that is not on the members but that reads must return. A read-only array uses
+ * an overlay for interrupted writes that the array cannot complete.
  */
 public interface InterruptedWriteOverlay {
-  /** Copies the overlapping part of this data into the buffer of a read at the given offset. */
+  /**
+   * Copies overlay data into the buffer of a read that starts at the given offset. Only the data
+   * that overlaps the read is copied.
+   */
   void showIn(long at, ByteBuffer read);
 }

@@ -18,13 +18,13 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * The dispatcher that sends an operation to every member that receives writes, and handles the
- * members that fail (decision 2). If an in-sync member has completed the operation, each member on
- * which it failed is marked faulty. If no in-sync member could complete the operation, all members
- * stay in the array and the caller receives the error.
+ * The dispatcher that sends an operation to all writable members and handles member failures
+ * (decision 2). If at least one in-sync member completes the operation, the members that failed are
+ * marked faulty. If no in-sync member completes the operation, all members stay in the array and
+ * the caller receives the error.
  */
 public final class MemberWriteDispatcher {
-  /** The range of an operation that no resync window can block. */
+  /** An empty range, used for operations that must not be blocked by a resync window. */
   private static final SectorRange EMPTY_RANGE = new SectorRange(0, 0);
 
   private static final long OUT_OF_SPACE_MILLIS = 10_000;
@@ -42,12 +42,12 @@ public final class MemberWriteDispatcher {
 
   private volatile String lastLoss = "";
 
-  /** The value of {@code losses} that a failed flush last reported to a client. */
+  /** The value that {@code losses} had when a flush last returned an error to a client. */
   private volatile long reportedLosses;
 
   /**
-   * The number of storage restarts that have lost writes. {@code restartsKnown} holds the count at
-   * the start of the last successful flush.
+   * The number of storage restarts that caused a loss of writes. {@code restartsKnown} holds the
+   * value of this counter at the start of the last successful flush.
    */
   private final AtomicLong restarts = new AtomicLong();
 
@@ -55,7 +55,7 @@ public final class MemberWriteDispatcher {
 
   private volatile boolean doubtful;
 
-  /** When all in-sync members last refused a write for lack of space. */
+  /** The last time at which all in-sync members refused a write for lack of space. */
   private volatile OptionalLong outOfSpaceAt = OptionalLong.empty();
 
   public MemberWriteDispatcher(MirroredWriteOperation.Context way, Consumer<ArrayEvent> events) {
@@ -65,17 +65,18 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Sets the listener that is called when the last in-sync member may have lost unflushed writes.
-   * The listener runs before that member can be flushed again.
+   * Sets the listener to call if the last in-sync member may have lost unflushed writes. The
+   * listener runs before the member can be flushed again.
    */
   public void afterLoss(Runnable listener) {
     afterLoss = listener;
   }
 
   /**
-   * Executes a client's flush, and returns when all previously acknowledged writes are durable on
-   * every receiving member. If the last in-sync member has lost unflushed writes, the flush fails,
-   * unless the data loss had been reported before the flush began.
+   * Executes a client's flush. This method blocks until all previously acknowledged writes are
+   * durable on every member that receives writes. The flush fails if the last in-sync member has
+   * lost unflushed writes. A loss that was reported before this flush began does not fail the
+   * flush.
    */
   void flush() throws IOException {
     long restarted = restarts.get();
@@ -103,17 +104,17 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Returns how often the last in-sync member may have lost acknowledged writes, whether or not
-   * that has been reported.
+   * Returns how many times the last in-sync member may have lost acknowledged writes. The count
+   * includes both reported and unreported losses.
    */
   public long losses() {
     return losses.get();
   }
 
   /**
-   * Returns whether the storage has lost writes and no flush has succeeded since. In that state, a
-   * client that flushed may not have been notified of the lost writes. A flush that failed before
-   * it reached the disks does not count as lost writes.
+   * Returns whether the storage has lost writes and no flush has succeeded since the loss. Until a
+   * flush succeeds, a client may be unaware of the loss even if the client has issued a flush. A
+   * flush that fails before reaching the disks does not count as a loss.
    */
   public boolean hasLost() {
     return restarts.get() > restartsKnown;
@@ -148,9 +149,9 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Returns whether a flush has failed on a member that had to remain in the array. Earlier writes
-   * may then be lost in a power failure even if later flushes succeed, so no bitmap bit may be
-   * cleared any more.
+   * Returns whether a flush has failed on a member that had to remain in the array. After a failed
+   * flush, a power failure may lose earlier writes even if later flushes succeed. No bitmap bit may
+   * be cleared once this method returns true.
    */
   public boolean isDoubtful() {
     return doubtful;
@@ -158,8 +159,8 @@ public final class MemberWriteDispatcher {
 
   /**
    * Records an I/O failure on a member that has to remain in the array. After a failed flush,
-   * earlier acknowledged writes on that member may never become durable. A failed durable write may
-   * instead have a cause that affects only that write, whose caller receives the error.
+   * earlier acknowledged writes on the member may never become durable. In contrast, the failure of
+   * a durable write may affect only that one write, and the writer receives the error.
    */
   public void doubt(ParallelMemberIo.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
@@ -183,11 +184,11 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Creates an operation that has not started.
+   * Creates an operation without starting it.
    *
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation, before any change that
-   *     was waiting for the operation to end
+   * @param failed called if no in-sync member could complete the operation; any member change that
+   *     is waiting for the operation runs after this call
    */
   public MirroredWriteOperation write(
       SectorRange range,
@@ -208,8 +209,9 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Stops using a member that has failed. The last in-sync member stays in use instead, and any
-   * loss of its cached writes is acknowledged to its device.
+   * Stops using a member that has failed, unless the member is the last in-sync member. If the last
+   * in-sync member has lost cached writes, this method calls {@code acknowledgeLoss} on the
+   * member's device.
    *
    * @return false if the member is the last in-sync member, which remains in use
    */

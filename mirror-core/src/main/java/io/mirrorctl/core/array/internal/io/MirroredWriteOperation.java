@@ -23,16 +23,17 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * One operation that is sent to every member that receives writes. The operation is retried until
- * each of those members has either completed it or been condemned, which means selected to be
- * marked faulty (decision 2).
+ * One operation that is sent to all writable members. The operation is retried until each writable
+ * member has either completed the operation or been selected to be marked faulty (decision 2). The
+ * code calls a member "condemned" once the member is selected to be marked faulty.
  *
  * <p>Threading: used by one thread at a time.
  */
 public final class MirroredWriteOperation {
   /**
-   * The state that a write needs: the array's members, and the I/O gate and suspend list that must
-   * admit the write.
+   * The array state that a write needs. The context holds the members, the {@code
+   * MemberIoQuiesceGate} and the {@code SuspendedWriteRanges}. The gate and the suspended ranges
+   * must both admit a write.
    */
   public record Context(
       MemberSetManager members,
@@ -59,17 +60,17 @@ public final class MirroredWriteOperation {
     /** Every receiving member has completed the operation. */
     DONE,
     /**
-     * Every member has completed the operation, except members that are about to be marked faulty.
-     * The failure of those members has not been recorded yet.
+     * The operation has completed on all members except those that are about to be marked faulty.
+     * At least one member failure has not been recorded yet.
      */
     UNSETTLED,
-    /** A member failed, and may have to be retried. */
+    /** The operation failed on a member and may have to be retried. */
     FAILED
   }
 
   /**
-   * A callback that is notified once, either that an operation may be acknowledged or that it has
-   * failed.
+   * A callback that is called exactly once with the result of an operation. The operation has
+   * either failed or is ready to be acknowledged.
    */
   interface Acknowledgement {
     void done();
@@ -91,17 +92,18 @@ public final class MirroredWriteOperation {
   private final Set<Member> done = new HashSet<>(4);
 
   /**
-   * The logged bad sectors of a clustered array that the operation has overwritten with valid data.
+   * The sectors that are listed in a bad-block log and that this operation has overwritten with
+   * valid data. Only clustered arrays use this field.
    */
   private Map<Member, BadBlockLog> overwritten = Map.of();
 
   /**
-   * Creates an operation that has not started.
+   * Creates an operation without starting it.
    *
    * @param writes the handler for members that fail
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation; the call precedes any
-   *     member change that is waiting for the operation to end
+   * @param failed called if no in-sync member could complete the operation; any member change that
+   *     is waiting for the operation runs after this call
    */
   MirroredWriteOperation(
       MemberWriteDispatcher writes,
@@ -122,8 +124,9 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Runs the operation and returns when it may be acknowledged. By then, every receiving member has
-   * completed the operation and all member failures have been recorded.
+   * Runs the operation and blocks until the operation may be acknowledged. When this method
+   * returns, the operation has completed on every member that receives writes, and all member
+   * failures have been recorded.
    */
   public void runUntilAcknowledgeable() throws IOException {
     settle(attempt());
@@ -168,9 +171,10 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Starts the operation with the next {@link Batch#submit}, if the operation need not wait for
-   * anything. In all other respects, this method works like {@link #runUntilAcknowledgeable}. The
-   * caller must not block before it submits the batch.
+   * Adds the operation to a batch, provided that the operation can run without waiting. The next
+   * call to {@link Batch#submit} starts the operation. Apart from running asynchronously, this
+   * method works like {@link #runUntilAcknowledgeable}. The caller must not block before submitting
+   * the batch.
    *
    * @param then notified on a thread that must not block
    * @return false if the operation was not started, in which case nothing has happened
@@ -200,8 +204,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns whether an operation that every member has completed may be acknowledged without
-   * further work.
+   * Returns whether the operation may be acknowledged without further work, given that all members
+   * have completed the operation.
    */
   private boolean isPlain() {
     return !members.isUnsettled() && !isAnyBad() && !members.current().hasRepairedSectors();
@@ -314,8 +318,8 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns the outcome of an attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}. Otherwise a member change could already have completed and hidden
-   * the fact that the attempt skipped a member.
+   * {@link MemberIoQuiesceGate}. Outside the gate, a member change could complete first, and the
+   * caller would not notice that the attempt skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
@@ -331,8 +335,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns whether an in-sync member has completed the operation, or several members have
-   * completed parts that together cover all of it.
+   * Returns whether an in-sync member has completed the operation. Also returns true if several
+   * members have each completed a part and the parts cover the whole operation.
    *
    * @param failures the failures, which may include members that completed a part
    */
@@ -358,8 +362,9 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Enters the {@link MemberIoQuiesceGate} and the {@link SuspendedWriteRanges}. The operation
-   * holds neither of them while it waits for a member change or for a resync window.
+   * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link
+   * SuspendedWriteRanges}. During a wait for a member change or a resync window, the operation is
+   * not registered with either object.
    */
   private void enter() throws IOException {
     gate.enter();

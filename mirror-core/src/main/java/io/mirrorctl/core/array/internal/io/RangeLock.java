@@ -13,16 +13,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * A lock that grants ranges of the array to one user at a time, in the order of the requests
- * (invariant I12). Writes, range copies, repairs of read errors, and windows in which no write is
- * allowed all use this lock.
+ * A first-come, first-served exclusive lock on ranges of the array (invariant I12). Writes, range
+ * copies and repairs of read errors use this lock. The lock is also used to block all writes to a
+ * range.
  *
  * <p>Two overlapping ranges are never locked at the same time, and overlapping requests are served
  * in order of arrival. Requests that do not overlap do not wait for each other.
  *
- * <p>Threading: safe to call from any thread. A range may be released by a different thread from
- * the one that acquired it. There is one internal lock, which is never held across I/O. The cost
- * grows with the number of holders and waiters, which the NBD server bounds.
+ * <p>Threading: safe to call from any thread. One thread may acquire a range and another thread may
+ * release the range. There is one internal lock, which is never held across I/O. The cost of a call
+ * grows with the number of holders and waiters, and the NBD server limits that number.
  */
 public final class RangeLock {
   private static final SectorRange NONE = new SectorRange(0, 0);
@@ -67,8 +67,8 @@ public final class RangeLock {
     }
 
     /**
-     * Releases the range, runs the task, and then waits for the range again, even if the task
-     * fails.
+     * Releases the range, runs the task, and then acquires the range again. The range is reacquired
+     * even if the task fails.
      */
     @SuppressWarnings("WaitNotInLoop") // The loop is in acquire.
     public void releaseDuring(IoTask task) throws IOException {
@@ -93,7 +93,7 @@ public final class RangeLock {
   }
 
   /**
-   * Acquires a range, waiting for all earlier overlapping requests to end. The wait is
+   * Acquires a range, waiting until all earlier overlapping requests have ended. The wait is
    * interruptible.
    */
   public Hold acquire(SectorRange range) throws InterruptedIOException {
@@ -145,7 +145,10 @@ public final class RangeLock {
         });
   }
 
-  /** A wait for a signal, which returns false if no time is left. */
+  /**
+   * A strategy for waiting until the lock is signalled. The strategy returns false if the timeout
+   * has expired.
+   */
   private interface Wait {
     boolean on(Condition turn) throws InterruptedException;
   }

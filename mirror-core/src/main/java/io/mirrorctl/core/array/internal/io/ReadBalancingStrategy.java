@@ -60,16 +60,16 @@ public enum ReadBalancingStrategy {
   /**
    * Returns the member to read from, or an empty result if no in-sync member is usable.
    *
-   * @param unit the number of the unit of {@link #UNIT_BYTES}
-   * @param settled whether the in-sync members hold the same data in that range
+   * @param unit the offset of the read divided by {@link #UNIT_BYTES}
+   * @param settled whether the in-sync members hold the same data in the range to be read
    * @param usable excludes members, for example those that have just failed to read the range
    */
   public abstract Optional<MirrorLeg> choose(
       MemberSet set, long unit, boolean settled, Predicate<MirrorLeg> usable);
 
   /**
-   * Returns whether this policy's choice depends on whether the members hold the same data. If it
-   * does not, the caller need not compute the {@code settled} argument.
+   * Returns whether this policy needs to know if the members hold the same data. If this method
+   * returns false, the caller need not compute the {@code settled} argument of {@code choose}.
    */
   boolean dependsOnSettled() {
     return true;
@@ -102,8 +102,9 @@ public enum ReadBalancingStrategy {
   }
 
   /**
-   * Computes the hash that assigns units to members. All nodes must use the same hash, so changing
-   * it requires a new version in the join parameters.
+   * Computes the hash that assigns each {@code UNIT_BYTES} region of the array to a member for
+   * reading. All nodes must use the same hash function. Changing the function requires a new
+   * version number in the parameters for joining the cluster.
    */
   private static long hash(MirrorLeg leg, long unit) {
     var uuid = leg.member().uuid();

@@ -16,8 +16,8 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * The selector of the members to which a read goes. The selector applies the {@link ReadPolicy} to
- * the members that have valid data.
+ * The selector that chooses which member serves a read. The selector applies the {@link ReadPolicy}
+ * to the members that have valid data.
  */
 public final class ReadMemberSelector {
   private final MemberSetManager members;
@@ -67,8 +67,8 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns the end of the run that the policy reads from one member. Near bad blocks, each small
-   * piece is a separate run.
+   * Returns the end offset of the contiguous segment that starts at {@code at} and is read from a
+   * single member. Near bad blocks, a segment is limited to {@code BadBlocks.PIECE_BYTES}.
    */
   private static long endOfRun(MemberSet set, long at) {
     if (set.inSync().size() == 1) {
@@ -137,8 +137,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the part may contain a write that a failed member lacks. Until that member's
-   * failure is recorded on disk, the array could return the member's old data after a restart.
+   * Returns whether the part may contain newly written data that a failed member lacks. If the
+   * array restarts before the member's failure is recorded on disk, a read could return the
+   * member's old data.
    */
   boolean mayBeUndone(MemberSet set, Part part) {
     return set.inSync().size() > 1

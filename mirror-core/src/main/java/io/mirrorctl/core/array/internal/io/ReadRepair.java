@@ -32,11 +32,11 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The handler for a read that has failed on one member. The handler reads the data from another
- * member, writes that data over the unreadable sectors, and reads the sectors again to verify them.
- * The range is locked in the meantime, so that older data cannot overwrite a concurrent write. A
- * member is failed if it cannot be repaired, has had too many errors, or is gone altogether. The
- * last in-sync member is never failed; its error is returned to the client. On a read-only array
- * nothing is repaired.
+ * member, overwrites the unreadable sectors, and verifies the sectors by reading them back. The
+ * range stays locked during the repair, so that older data cannot overwrite a concurrent write. A
+ * member is marked faulty if the repair fails, the member has had too many errors, or the disk has
+ * disappeared. The last in-sync member is never marked faulty, and the client receives the read
+ * error instead. On a read-only array nothing is repaired.
  */
 public final class ReadRepair {
   private final RangeLock ranges;
@@ -73,18 +73,19 @@ public final class ReadRepair {
   }
 
   /**
-   * Sets the supplier of the verifier for replacement data. A verifier exists only while the array
-   * has checksums.
+   * Sets the supplier of the {@code ReadRepairDataVerifier}, which checks data before a repair
+   * writes the data. A verifier exists only if the array currently has checksums.
    */
   public void verifyBy(Supplier<Optional<ReadRepairDataVerifier>> current) {
     verifier = current;
   }
 
   /**
-   * Fills the buffer from a member that can be read, and repairs the failed member if possible.
+   * Fills the buffer from a readable member, and repairs the failed member if possible.
    *
-   * @param rangeHeld whether the caller has already locked the range; on a clustered array nothing
-   *     is repaired in that case, because another node may be copying that range
+   * @param rangeHeld whether the caller has already locked the range. If the caller has locked the
+   *     range and the array is clustered, nothing is repaired, because another node may be copying
+   *     the range.
    */
   void read(ParallelMemberIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
@@ -114,8 +115,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer from a member that can be read. The caller must have locked the range and must
-   * hold a resync window for it, so that no other node copies or writes there.
+   * Fills the buffer from a readable member. The caller must hold both the range lock and a resync
+   * window for the range, so that no other node copies or writes the range.
    */
   public void readInWindow(ParallelMemberIo.Failure failure, long offset, ByteBuffer into)
       throws IOException {
@@ -123,11 +124,11 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer with all sectors of the range that at least one member can read. A sector
-   * counts as lost only if the disks report medium errors, because after any other error the sector
-   * may be readable next time.
+   * Fills the buffer with every sector of the range that at least one member can read. A sector
+   * counts as lost only if the disks report medium errors. After any other kind of error, a retry
+   * may still read the sector.
    *
-   * @param first the failure of the member from which the range was first requested, if any
+   * @param first the failure of the member that was tried first, if any
    * @return the sectors that no member can read
    */
   public BadBlockLog salvage(Optional<ParallelMemberIo.Failure> first, long offset, ByteBuffer into)
@@ -183,8 +184,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Returns whether the disk can be read at another location. If the disk cannot be read there
-   * either, its error may be unrelated to the requested sectors.
+   * Returns whether a read at another location on the disk succeeds. If the disk fails at both
+   * locations, the original error may be unrelated to the requested sectors.
    */
   private boolean isResponsive(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
@@ -246,8 +247,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece, reading each piece from the member that normally serves it.
-   * The caller must have locked the range and must hold a resync window for it.
+   * Fills the buffer piece by piece. Each piece is read from the member that normally serves the
+   * piece. The caller must hold both the range lock and a resync window for the range.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -256,8 +257,8 @@ public final class ReadRepair {
   /**
    * Reads a range piece by piece.
    *
-   * @param asked the member that the caller wanted to read, or null for any member. The preferred
-   *     member supplies every piece that it can read, so that a check compares that member's data.
+   * @param asked the preferred member, or null for any member. Each piece is read from the
+   *     preferred member if possible, so that a consistency check compares the data of that member.
    */
   private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {

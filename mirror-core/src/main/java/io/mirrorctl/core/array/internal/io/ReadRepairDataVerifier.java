@@ -11,8 +11,8 @@ import java.util.Set;
  */
 public interface ReadRepairDataVerifier {
   /**
-   * Corrects the data if necessary, and returns whether it may be written to the unreadable
-   * members.
+   * Corrects the data if necessary, and returns whether the data may be written to the members that
+   * failed the read.
    */
   boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException;

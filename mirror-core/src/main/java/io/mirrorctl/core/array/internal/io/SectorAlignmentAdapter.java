@@ -16,9 +16,9 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An adapter that executes requests of any alignment as requests for whole sectors of the members.
- * A partially written sector is read, modified and written under the range lock. The
- * read-modify-write is safe only because no other node writes to these members.
+ * An adapter that converts unaligned requests into requests for whole member sectors. A partially
+ * written sector is read, modified and written under the range lock. The read-modify-write is safe
+ * only because no other node writes to the members.
  */
 public final class SectorAlignmentAdapter {
   /** The size of the pieces in which unaligned requests are copied. */
@@ -111,7 +111,7 @@ public final class SectorAlignmentAdapter {
 
   /**
    * Returns the sectors that a byte range touches, rounded outward to the largest possible sector
-   * size. The result stays valid even if the sector size increases while the caller waits for the
+   * size. The rounding keeps the result valid if the sector size increases during the wait for the
    * range lock.
    */
   public static SectorRange blocks(long offset, long length) {
@@ -167,9 +167,9 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Discards the range and makes it read as zeroes, regardless of what the members currently
-   * support. Zeroing is required because the members must stay identical, and because clients may
-   * assume that discarded ranges read as zeroes.
+   * Discards the range and ensures that later reads return zeroes, regardless of what the members
+   * currently support. Zeroing keeps the members identical. Clients may also assume that a
+   * discarded range contains zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     data.checkRequest(offset, length);

@@ -17,15 +17,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * Tracks the ranges that other nodes are copying (their resync windows), so that this node does not
- * write to those ranges (invariant I3). The list also tracks this node's writes in flight, so that
- * the node can report when they have completed. Checking for a resync window and registering a
- * write as in flight are one atomic step; otherwise, a window could be announced between the two.
+ * A list of the ranges that other nodes are copying, which are called resync windows. This node
+ * must not write inside another node's resync window (invariant I3). The list also tracks this
+ * node's writes in flight, so that this node can report when the writes have completed. A write
+ * checks for resync windows and registers itself in one atomic step. With two separate steps,
+ * another node could announce a window between the check and the registration.
  *
- * <p>Contract: from the return of {@link #suspend} until the next call for the same slot, no
- * registered write overlaps that slot's windows. A thread with a registered write may wait only for
- * the members that it accesses. Before the thread waits for anything else, such as the recording of
- * a member failure, it must deregister the write.
+ * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the
+ * given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A thread
+ * with a registered write may wait only for the members that the thread accesses. The thread must
+ * deregister the write before any other wait, such as a wait for a member failure to be recorded.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -105,8 +106,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Waits until no window overlaps the range. A new window may cover the range again before the
-   * caller's next step.
+   * Waits until no resync window overlaps the range. A new resync window may cover the range as
+   * soon as this method returns.
    */
   void awaitFree(SectorRange range) throws DeviceException, InterruptedIOException {
     lock.lock();

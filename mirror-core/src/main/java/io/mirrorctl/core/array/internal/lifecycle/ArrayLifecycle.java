@@ -151,7 +151,9 @@ public final class ArrayLifecycle {
         of -> new OwnershipClaimManager(uuid, members, areas, expected, cluster, env, of));
   }
 
-  /** Halts the array. Used only for an array that is not halted through a cluster. */
+  /**
+   * Halts the array. This method is used only if no cluster is responsible for halting the array.
+   */
   private void halt(String reason) {
     halt.run(reason);
     events.accept(new ArrayEvent.Overruled(reason));
@@ -159,7 +161,7 @@ public final class ArrayLifecycle {
 
   /**
    * Stops all I/O, like {@link #overruled}, because another owner has changed the array's members.
-   * The ownership records identify that owner.
+   * The ownership records on the disks identify the other owner.
    */
   public void changedByOtherOwner(String reason) {
     claims.ifPresent(OwnershipClaimManager::checkNow);
@@ -181,8 +183,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Checks the member disks. While clients are idle, a disk is accessed only if it is known to be
-   * unreachable.
+   * Checks the member disks. If the clients are idle, this method accesses only disks that are
+   * known to be unreachable.
    */
   private void checkDisks() {
     silent.poll();
@@ -260,10 +262,11 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records the start of the array in the cluster. The first node records the members in the
-   * cluster before it writes their superblocks with the next event count. In the opposite order, a
-   * crash could leave a disk that no longer lists the missing members, while the cluster still
-   * allows a start from those members.
+   * Records in the cluster that the array has started. The first node to start the array records
+   * the member list in the cluster, and then writes the superblocks with an incremented event
+   * count. If the superblocks were written first, a crash could leave the disks and the cluster
+   * inconsistent. A superblock would no longer list the missing members, but the cluster would
+   * still allow the array to start from the missing members.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -297,13 +300,13 @@ public final class ArrayLifecycle {
     notices = notices.and(replay.notices());
   }
 
-  /** Returns the notices that were issued when the array started and that still apply. */
+  /** Returns the array's startup notices that still apply. */
   public ImmutableList<String> notices() {
     return notices.at(members.current());
   }
 
   /**
-   * Records that the node of the given slot is dead and that this node is now responsible for its
+   * Records that this node has taken over a dead node's slot and is responsible for the dead node's
    * unfinished work.
    */
   public void adopted(int slot) {
@@ -311,8 +314,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Notifies the array that another node is joining and is checking whether this node uses the same
-   * disks.
+   * Notifies the array that another node is joining. The joining node checks whether both nodes use
+   * the same disks.
    */
   public void expecting() {
     claims.ifPresent(OwnershipClaimManager::renewFrequently);
@@ -385,9 +388,7 @@ public final class ArrayLifecycle {
     return keptAll;
   }
 
-  /**
-   * The owner that is named in the ownership records when a standalone node uses a clustered array.
-   */
+  /** The owner to write into the ownership records if a standalone node uses a clustered array. */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
     private final ArrayOwnerIdentity owner;
     private final Consumer<String> overruled;

@@ -69,7 +69,10 @@ public final class ArrayShutdownMetadataWriter {
     this.superblocks = superblocks;
   }
 
-  /** Schedules the given bitmap to be installed by the last metadata update. */
+  /**
+   * Schedules a switch to the given bitmap. The switch happens in the final metadata update when
+   * the array stops.
+   */
   public void changeBitmap(NextBitmap next) throws IOException {
     if (kind != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
       throw ArrayException.failed("the existing bitmap must be removed first");
@@ -83,8 +86,8 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Schedules a change of the logical block size, which the last metadata update records in the
-   * superblocks. A value of 0 removes the recorded size.
+   * Schedules a change of the logical block size. The new size is written to the superblocks when
+   * the array stops. A value of 0 removes the recorded size.
    */
   public void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);
@@ -124,8 +127,8 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Rejects members whose sectors are larger than the array's sectors. The array's smaller sectors
-   * would have to be emulated by read-modify-write, which is safe only on a single node.
+   * Rejects members whose sectors are larger than the array's sectors. On a member with larger
+   * sectors, writes would need read-modify-write, which is safe only on a single node.
    */
   private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
     int bytes = sectorSize.bytes();
@@ -187,8 +190,9 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Prepares the final superblock update, which the last node to leave a shared array performs. A
-   * node that joins after this update marks the array as dirty again.
+   * Prepares the final superblock update for a shared array. The last node that leaves the array
+   * performs the final update. A node that joins after the final update marks the array as dirty
+   * again.
    */
   private MemberSet asLastLeft(MemberSet set) {
     MemberSet last = asLast(set);

@@ -100,9 +100,10 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Records in the superblocks which members are being rebuilt. This must happen first, because a
-   * member's bitmap slots reveal that it is outdated only until the slots are written. An absent
-   * member may record a different state with the current event count.
+   * Records in the superblocks which members are being rebuilt. This method must run before the
+   * bitmap slots are written, because writing the slots destroys the evidence that a member is
+   * outdated. The superblock of an absent member may have the current event count but record a
+   * different state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -120,9 +121,9 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Marks for resync the ranges in which delayed writes of this node may have left the members
-   * different. If a delayed write may have hit a bitmap slot, the whole array is marked, because
-   * the slot may have a new owner.
+   * Marks ranges for resync if delayed writes from this node may have made the members differ
+   * there. If a delayed write may have changed a bitmap slot, the whole array is marked, because
+   * another node may now own the slot.
    */
   private void markLate(PostLeaseWriteImpact late) throws IOException {
     List<SectorRange> needed =
@@ -135,10 +136,10 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Increments the event count once more if the array has no bitmap. Such an array has no bitmap
-   * slot with a trace, so it increments the count twice when it starts and stops. A crash makes a
-   * member miss at most one increment, so a member that has missed both increments is known to be
-   * stale.
+   * Increments the event count a second time if the array has no bitmap. Such an array has no trace
+   * (rollback detection counter) that could reveal a stale member. The array therefore increments
+   * the event count twice when it starts and stops. A crash makes a member miss at most one
+   * increment, so a member that has missed both increments is known to be stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberSetManager members)
       throws IOException {

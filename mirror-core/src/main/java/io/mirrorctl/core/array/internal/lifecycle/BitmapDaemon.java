@@ -11,8 +11,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A periodic task that checks the disks, sweeps the bitmap and stores checksums every daemon_sleep
- * seconds, until it is closed.
+ * A task that runs every {@code daemon_sleep} seconds until closed. Each run checks the disks,
+ * sweeps the bitmap and stores checksums.
  */
 final class BitmapDaemon implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());

@@ -188,8 +188,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Returns advice on switching to a larger bitmap chunk size. The suggested size is the smallest
-   * at which the bitmap of the resized array fits into the space that the bitmap has now.
+   * Returns advice on switching to a larger bitmap chunk size. The advice names the smallest chunk
+   * size that lets the resized bitmap fit into the existing bitmap space.
    */
   private String largerChunks(BitmapGeometry next) {
     long now = members.current().sizeSectors();
@@ -231,9 +231,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Restores the bitmap to the size of the array after a failed grow. If restoring fails too, the
-   * array is being stopped, and the next node that assembles the array uses the size in the
-   * superblocks.
+   * Resizes the bitmap to match the array again after an attempt to grow the array has failed. A
+   * failure of this method means that the array is being stopped. The next node that assembles the
+   * array uses the size in the superblocks.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -247,8 +247,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Shrinks the array while no write is in flight beyond the new end. Waiting writes can then no
-   * longer reach the removed range.
+   * Shrinks the array, first waiting until no write is in flight beyond the new end. Writes that
+   * are still queued cannot reach the removed range after the shrink.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
@@ -259,8 +259,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Records the new size in the superblocks. The state is checked again, because a change that a
-   * dead node had started may have been completed in the meantime.
+   * Records the new size in the superblocks. This method checks the array's state again, because a
+   * dead node's unfinished change may have been completed since the first check.
    */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

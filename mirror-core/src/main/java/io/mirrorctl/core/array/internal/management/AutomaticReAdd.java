@@ -51,7 +51,10 @@ public final class AutomaticReAdd {
   private static final System.Logger LOG = System.getLogger(AutomaticReAdd.class.getName());
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
-  /** The time within which all nodes that can reach a disk are expected to become ready. */
+  /**
+   * How long the nodes that can reach a disk are expected to take, at most, to become ready for the
+   * re-add.
+   */
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 
   private record FailureKey(UUID device, long events) {
@@ -116,7 +119,10 @@ public final class AutomaticReAdd {
     return enabled && agreement.allEnabled();
   }
 
-  /** Returns the faulty and missing members as of the last pass, without blocking. */
+  /**
+   * Returns the faulty and missing members that the re-add loop saw in its last pass. Does not
+   * block.
+   */
   public ImmutableList<ReAddStatus> status() {
     List<String> inUse =
         members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
@@ -206,8 +212,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Returns whether the disk is a member that was unplugged. The nodes of a shared array cannot
-   * reopen such a member without removing it first.
+   * Returns whether the disk is a member that was unplugged. In a shared array, the nodes must
+   * remove an unplugged member before they can reopen the disk.
    */
   private static boolean isUnplugged(MemberSet set, DiskId disk) {
     return set.find(disk.uuid()).filter(leg -> leg.member().isUnplugged()).isPresent();
@@ -227,8 +233,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes faulty members whose address is now used by another member. An address can be reused
-   * when a node that never had the faulty member open adds a new disk at the same address.
+   * Removes each faulty member whose address now belongs to another member. A node that never
+   * opened the faulty member can add a new disk at the same address.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {
@@ -306,8 +312,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Returns whether the member must be reopened. The file descriptor of a local disk that was
-   * unplugged never works again.
+   * Returns whether the member must be reopened. After a local disk is unplugged, the old file
+   * descriptor never works again.
    */
   private boolean needsReopening(MirrorLeg leg) {
     return !cluster.isShared() && leg.member().isUnplugged();

@@ -12,9 +12,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * A new disk that is being added to an array. While the disk is announced to other nodes, it
- * carries a temporary superblock that lists no members, so that those nodes can recognize it. If
- * the disk does not become a member, the previous content of the superblock's location is restored.
+ * A new disk that is being added to an array. During the addition, the disk carries a temporary
+ * superblock that lists no members. Other nodes recognize the disk by the temporary superblock. If
+ * the disk does not become a member, the data that the temporary superblock overwrote is restored.
  */
 public final class DiskBeingAdded {
   private final Member member;
@@ -26,18 +26,17 @@ public final class DiskBeingAdded {
   }
 
   /**
-   * Returns an incoming disk that no other node has to find, and that therefore needs no
-   * announcement.
+   * Wraps a new disk that other nodes do not need to find. The disk gets no temporary superblock.
    */
   static DiskBeingAdded unannounced(Member member) {
     return new DiskBeingAdded(member, new byte[0]);
   }
 
   /**
-   * Writes the announcement, a temporary superblock by which other nodes find the disk.
+   * Writes the announcement, which is a temporary superblock that lets other nodes find the disk.
    *
-   * @param again whether the disk carries an announcement from a dead node, which must not be
-   *     restored later
+   * @param again whether the disk already carries a dead node's announcement; the old announcement
+   *     must not be restored later
    */
   static DiskBeingAdded show(Member member, boolean again) throws IOException {
     byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
@@ -51,7 +50,7 @@ public final class DiskBeingAdded {
     return member;
   }
 
-  /** Changes the device number, and updates the announcement if there is one. */
+  /** Changes the device number, and updates the temporary superblock if the disk has one. */
   void number(int next) throws IOException {
     member.superblock(member.superblock().toBuilder().devNumber(next).build());
     if (isAnnounced()) {
@@ -59,7 +58,7 @@ public final class DiskBeingAdded {
     }
   }
 
-  /** Rejects the disk if another program has overwritten the announcement. */
+  /** Rejects the disk if another program has overwritten the temporary superblock. */
   void check() throws IOException {
     if (isAnnounced() && !isAnnouncementIntact()) {
       throw ArrayException.failed(
@@ -68,8 +67,8 @@ public final class DiskBeingAdded {
   }
 
   /**
-   * Restores the block that the announcement replaced, unless another program has overwritten it
-   * since.
+   * Replaces the temporary superblock with the block's original content. Does nothing if another
+   * program has overwritten the temporary superblock.
    */
   public void withdrawAnnouncement() throws IOException {
     if (isAnnounced() && isAnnouncementIntact()) {

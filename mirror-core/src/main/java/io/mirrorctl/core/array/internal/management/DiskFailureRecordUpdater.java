@@ -21,8 +21,9 @@ import java.util.UUID;
 
 /**
  * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
- * the facts that no I/O error reports: members that were missing when the array started, members
- * that are in use again or were replaced, and read errors on the last in-sync member.
+ * facts that are not reported through I/O errors. The class records which members were missing at
+ * startup, and which members have returned or been replaced. The class also records read errors on
+ * the last in-sync member.
  *
  * <p>Threading: one thread at a time.
  */
@@ -35,17 +36,18 @@ public final class DiskFailureRecordUpdater {
   private final boolean forced;
 
   /**
-   * The read error count of each in-sync member when the array last had redundancy to correct such
-   * errors.
+   * The read error count of each in-sync member, sampled the last time that the array had
+   * redundancy. With redundancy, the array could correct read errors.
    */
   private Map<UUID, Integer> correctedErrors = Map.of();
 
   private boolean startRecorded;
 
   /**
-   * Creates the upkeep for an array that has just started.
+   * Creates the updater for an array that has just started.
    *
-   * @param missingAtStart the numbers of the members without which this node started the array
+   * @param missingAtStart the numbers of the members that were missing when this node started the
+   *     array
    * @param firstNode whether no other node was using the array
    * @param forced whether the start may have used stale disks
    */
@@ -108,7 +110,9 @@ public final class DiskFailureRecordUpdater {
     return record;
   }
 
-  /** Samples the read error counters. Errors are harmless while the array has redundancy. */
+  /**
+   * Samples the read error counters. Read errors are harmless as long as the array has redundancy.
+   */
   void sampleReadErrors(MemberSet set) {
     if (set.inSync().size() > 1) {
       correctedErrors =
@@ -119,8 +123,8 @@ public final class DiskFailureRecordUpdater {
   }
 
   /**
-   * Returns whether the only in-sync member has unreadable data, of which a failed disk may still
-   * hold a good copy.
+   * Returns whether the only in-sync member has unreadable data. A failed disk may still hold a
+   * good copy of the unreadable data.
    */
   boolean hasUncorrectedErrors(MemberSet set) {
     Member source = set.inSync().getFirst().member();

@@ -9,8 +9,8 @@ import java.nio.ByteBuffer;
 import java.util.OptionalLong;
 
 /**
- * A test write that checks whether a disk that ran out of space can allocate storage again. The
- * test changes no data.
+ * A test write for a disk that ran out of space. The test checks whether the disk can allocate
+ * storage again, and changes no data.
  */
 final class DiskSpaceProbe {
   private static final int BYTES = 1 << 20;
@@ -21,9 +21,10 @@ final class DiskSpaceProbe {
   private DiskSpaceProbe() {}
 
   /**
-   * Reads the first hole of the data area and writes the same bytes back, which forces an
-   * allocation. If there is no hole, the start of the data area is rewritten, which needs space on
-   * copy-on-write storage. The caller must ensure that no node re-adds the disk meanwhile.
+   * Reads the first hole (unallocated range) of the data area and writes the same bytes back, which
+   * forces the disk to allocate space. If the data area has no hole, this method rewrites the start
+   * of the area; on copy-on-write storage, a rewrite also needs space. The caller must ensure that
+   * no node re-adds the disk during this call.
    */
   static void run(BlockDevice disk, Superblock superblock) throws IOException {
     long start = superblock.dataOffset() * SectorRange.SECTOR_BYTES;

@@ -46,11 +46,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Prepares an incoming disk to join a running array. This class writes the bitmap slots and the
- * bad-block log; the superblock is written by the member change that adds the disk. In a shared
- * array, the other nodes must find the disk first. For that purpose, the disk receives an
- * <em>announcement</em>, which is a superblock that lists no members. The announcement is removed
- * if the disk does not become a member.
+ * An initializer that prepares a new disk to join a running array. This class writes the bitmap
+ * slots and the bad-block log. The superblock is written later, by the membership change that adds
+ * the disk. In a shared array, the other nodes must find the disk before it joins. To let the other
+ * nodes find the disk, this node writes an <em>announcement</em> to the disk: a superblock that
+ * lists no members. The announcement is removed if the disk does not become a member.
  */
 public final class NewMemberDiskInitializer {
   private final String name;
@@ -125,8 +125,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk carries an announcement for this array, left by a node that died while
-   * it was adding the disk.
+   * Returns whether the disk has this array's announcement, which is a superblock that lists no
+   * members. A node leaves an announcement behind if it dies while adding the disk.
    */
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock()
@@ -217,8 +217,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Rejects a disk whose sectors are so large that a client could write only part of a sector. With
-   * a partial sector write, one node could restore old data over another node's change.
+   * Rejects a disk whose sectors are larger than a client's smallest write. If clients could write
+   * part of a sector, one node could overwrite another node's change with old data.
    */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
@@ -240,8 +240,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that all members can be written in sectors of the given size, which the array uses
-   * once the disk has joined.
+   * Verifies that all members can be written in sectors of the given size. The array uses this
+   * sector size after the disk has joined.
    */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
@@ -334,10 +334,10 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk can be rebuilt from the bitmap. This requires that the disk was in
-   * sync when it dropped out, and that the bitmap still has a bit for every change since then.
+   * Returns whether the disk can be rebuilt from the bitmap. The disk must have been in sync when
+   * it left the array, and the bitmap must still have a bit for every later change.
    *
-   * @param traces the traces that the disk had when it returned
+   * @param traces the traces (rollback detection counters) that the disk had when it returned
    */
   public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
       throws IOException {
@@ -352,13 +352,16 @@ public final class NewMemberDiskInitializer {
     return wasInSync && areMissedWritesKnown(candidate, traces);
   }
 
-  /** Returns the sector at which the interrupted full rebuild of a returning disk can resume. */
+  /** Returns the sector at which a returning disk can resume its interrupted full rebuild. */
   long resumeOffset(CandidateDisk candidate, RollbackDetection traces) throws IOException {
     long checkpoint = checkpoint(candidate.superblock());
     return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
   }
 
-  /** Returns how far a full rebuild had progressed according to a superblock, or 0. */
+  /**
+   * Returns the progress of a full rebuild as recorded in the superblock, or 0 if the superblock
+   * records none.
+   */
   public static long checkpoint(Superblock own) {
     return own.isActive()
             && AssemblyPlan.activeState(own) instanceof MemberState.Recovering state
@@ -374,15 +377,13 @@ public final class NewMemberDiskInitializer {
         !headers.isEmpty()
             && headers.getFirst() instanceof BitmapHeaderReadResult.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
+    // The returning disk may be an older snapshot of the disk that dropped out.
     return kind != BitmapKind.NONE
         && own
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
-        && traces
-            .isCoveredNow( // The returning disk may be an older snapshot of the disk that dropped
-                // out.
-                candidate,
-                CandidateDisk.read(members.current().inSync().getFirst().member().device()));
+        && traces.isCoveredNow(
+            candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
   /** Returns the highest event count at which any node has cleared a bit. */
@@ -392,10 +393,10 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Records in the disk's superblock that the disk needs a full rebuild. Call this before the
-   * disk's bitmap slots are written, because afterwards the slots no longer reveal that the disk is
-   * an older snapshot. If the re-add does not complete, only the superblock then shows that a full
-   * rebuild is needed.
+   * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
+   * writing the disk's bitmap slots, because rewritten slots no longer reveal that the disk is an
+   * older snapshot. If the re-add stops after the slots are written, only the superblock shows that
+   * the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own =
@@ -405,8 +406,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Merges the disk's bits into the bitmap, so that the rebuild also copies the writes that were in
-   * flight when the disk dropped out.
+   * Merges the disk's bits into the array's bitmap. The merged bits make the rebuild also copy the
+   * writes that were in flight when the disk left the array.
    */
   private void adoptBits(CandidateDisk candidate) throws IOException {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();

@@ -23,17 +23,18 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The state that this node has prepared for a membership or size change that another node is about
- * to make. The state has three parts: incoming disks that are open on this node but are not members
- * yet, the numbers of the members to be removed, and the new end of the array.
+ * This node's preparations for an upcoming change of the array's members or size. Another node
+ * makes the change. The prepared state has three parts: the incoming disks, the device numbers of
+ * the members to remove, and the new end of the array. An incoming disk is open on this node but is
+ * not a member yet.
  *
  * <p>Threading: may be used from any thread.
  */
 public final class PendingMemberChange {
 
   /**
-   * How long to wait for writes in flight beyond the array's new end. This timeout is shorter than
-   * the time that other nodes wait for this node's response.
+   * The timeout for draining the in-flight writes that lie beyond the array's new end. This timeout
+   * is shorter than the other nodes' timeout for this node's response.
    */
   private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -53,11 +54,11 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Takes ownership of a disk that is to become a member of the array.
+   * Takes ownership of a disk that will become a member of the array.
    *
    * @param unit the size in bytes of the array's smallest request
-   * @throws IOException if the disk is not the announced disk, does not fit, or cannot be read; the
-   *     caller then still owns the disk
+   * @throws IOException if the disk is not the one that the other node is adding, does not fit, or
+   *     cannot be read; after an exception, the caller still owns the disk
    */
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {

@@ -26,8 +26,8 @@ final class ReAddAttempt implements ReAddGuard {
   /**
    * Creates an attempt for one disk.
    *
-   * @param isAllowed evaluates the remaining conditions for an automatic re-add, given the disk's
-   *     current entry in the failure record
+   * @param isAllowed tests the remaining conditions for an automatic re-add; its argument is the
+   *     current record of the disk's failure
    */
   ReAddAttempt(
       DiskFailureHistory history,

@@ -41,9 +41,10 @@ public final class ReAddEligibility {
   }
 
   /**
-   * Returns the membership change that re-adds a disk. The final check that the bitmap covers the
-   * disk's missed writes runs inside that change, when no other node can change the members. The
-   * result then stays valid, because no bit is cleared while the disk's role is vacant.
+   * Returns the membership change that re-adds a disk. The change makes the final check that the
+   * bitmap covers the writes that the disk missed. No other node can change the members during that
+   * check. The result of the check stays valid, because no bit is cleared while the disk's role is
+   * vacant.
    *
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array
@@ -90,7 +91,10 @@ public final class ReAddEligibility {
     };
   }
 
-  /** Rejects a disk that cannot be re-added, and otherwise returns the role that it would have. */
+  /**
+   * Returns the role that the disk would have after a re-add. Rejects the disk if it cannot be
+   * re-added.
+   */
   public int checkReturn(CandidateDisk candidate, Member attached) throws IOException {
     Optional<String> owner =
         candidate.laterOwner(

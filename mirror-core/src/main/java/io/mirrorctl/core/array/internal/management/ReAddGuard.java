@@ -14,7 +14,8 @@ public interface ReAddGuard {
   default void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {}
 
   /**
-   * Checks that the re-add should still proceed. Called while no other node can change the members.
+   * Checks that the re-add should still proceed. No other node can change the members during this
+   * call.
    */
   default void confirm() throws IOException {}
 }

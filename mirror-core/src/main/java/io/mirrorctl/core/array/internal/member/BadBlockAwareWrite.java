@@ -10,17 +10,17 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that logs its bad blocks. The write first skips the known bad blocks and
- * locates any new ones. The write then also attempts the known bad blocks, unless the member has
- * had a write error before. Sector numbers are relative to the array.
+ * A write to a member that has a bad-block log. The write first skips the known bad blocks and
+ * locates any new bad blocks. As a second step, the write tries the known bad blocks, unless the
+ * member has had a write error before. Sector numbers are relative to the array.
  */
 public final class BadBlockAwareWrite {
   /** The approximate number of parts into which a failed range is split for retrying. */
   private static final int PARTS = 16;
 
   /**
-   * The time limit for locating bad sectors. A failing disk may take seconds for each part, while
-   * other requests wait.
+   * The time limit for locating bad sectors. A failing disk may take seconds to retry each part of
+   * a range, and other requests must wait during the retries.
    */
   private static final long RETRY_LIMIT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -52,7 +52,7 @@ public final class BadBlockAwareWrite {
   /**
    * Writes as much of the range as the member accepts.
    *
-   * @throws BadSectors if sectors that were not known to be bad could not be written
+   * @throws BadSectors if the write finds new bad sectors
    */
   static void run(Member member, SectorRange range, Change change, Ticker ticker)
       throws IOException {
@@ -120,8 +120,8 @@ public final class BadBlockAwareWrite {
   }
 
   /**
-   * Signals that a write reached a member except for the listed bad sectors. Only members that log
-   * their bad blocks throw this exception.
+   * An exception that lists the bad sectors of a write; the rest of the write reached the member.
+   * Only members that have a bad-block log throw this exception.
    */
   public static final class BadSectors extends DeviceException {
     private static final long serialVersionUID = 1L;
@@ -131,8 +131,8 @@ public final class BadBlockAwareWrite {
     /**
      * Creates the exception.
      *
-     * @param sectors the bad array sectors; they are rounded up to whole pieces, so that each
-     *     sector is read from the same member regardless of the request that contains it
+     * @param sectors the bad array sectors. The ranges are rounded outward to multiples of {@code
+     *     BadBlocks.PIECE_BYTES}, so that every request reads a given sector from the same member.
      */
     BadSectors(Member member, BadBlockLog sectors, IOException cause) {
       super(

@@ -6,20 +6,20 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * The in-memory bad-block log of one member. The log lists the sectors for which the member has no
- * valid data although it is in sync. Reads of the listed sectors go to other members.
+ * The in-memory bad-block log of one member. The log lists the sectors where an in-sync member has
+ * no valid data. Reads of the listed sectors go to other members.
  *
- * <p>On an array that is not clustered, the log works as in Linux md. A member that is rebuilt logs
- * the sectors that no other member could read, and a write to those sectors removes them from the
- * log. A member that cannot complete a write is failed.
+ * <p>On an array that is not clustered, the log works as in Linux md. During a rebuild, the target
+ * member logs the sectors that no other member could read. A write to logged sectors removes them
+ * from the log. If a member cannot complete a write, the array fails the member.
  *
- * <p>On a clustered array, the log also lists the sectors that the member cannot write; see {@link
- * io.mirrorctl.core.format.BadBlockLogLayout} for which members have a log. The log changes only as
- * part of a membership change, while I/O is paused on all nodes. A write to logged sectors triggers
- * a membership change that removes them from the log before the write is acknowledged. However, as
- * in Linux, a node that has seen a write error on the member skips the logged sectors until a
- * repair has fixed them. A write succeeds when each of its sectors is on at least one in-sync
- * member.
+ * <p>On a clustered array, the log also lists the sectors that the member cannot write. {@link
+ * io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. A clustered log
+ * changes only during a membership change, which pauses I/O on all nodes. A write to logged sectors
+ * triggers a membership change, and that change removes the sectors from the log before the write
+ * is acknowledged. However, as in Linux, a node skips the logged sectors once it has seen a write
+ * error on the member. The node keeps skipping the logged sectors until a repair has fixed them. A
+ * write succeeds when each of its sectors is on at least one in-sync member.
  *
  * <p>Units: sectors of the member device, including data_offset. Threading: any thread.
  */
@@ -36,8 +36,8 @@ public final class BadBlocks {
   private volatile BadBlockLog onDisk;
 
   /**
-   * The most recent version of the log that fitted into the space on disk. This version includes
-   * all sectors in {@link #log}.
+   * The newest version of the bad-block log that was small enough to store on disk. This version
+   * includes all sectors in {@link #log}.
    */
   private volatile BadBlockLog fitting;
 
@@ -45,8 +45,8 @@ public final class BadBlocks {
   private volatile BadBlockLog agreed;
 
   /**
-   * The sectors that a write or repair has made valid again, but that other nodes still consider
-   * bad.
+   * The sectors that are valid again after a write or repair. Other nodes still consider these
+   * sectors bad.
    */
   private final AtomicReference<BadBlockLog> repaired = new AtomicReference<>(BadBlockLog.EMPTY);
 
@@ -66,8 +66,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Returns whether the range overlaps the log on disk, which is the log that applies after a
-   * restart.
+   * Returns whether the range overlaps an entry in the on-disk bad-block log. The on-disk log is
+   * the one that applies after a restart.
    */
   boolean overlapStored(SectorRange range) {
     return onDisk.overlaps(range);
@@ -85,8 +85,7 @@ public final class BadBlocks {
   }
 
   /**
-   * Returns the log on disk, which may still list sectors that have been rewritten since it was
-   * stored.
+   * Returns the on-disk log. Some listed sectors may have been rewritten since the log was stored.
    */
   public BadBlockLog onDisk() {
     return onDisk;
@@ -105,10 +104,10 @@ public final class BadBlocks {
 
   /**
    * Resets the log when a membership change starts or restarts. The new log is the one that all
-   * nodes have agreed on, minus the repaired sectors.
+   * nodes have agreed on, minus the repaired sectors. The repaired sectors stay in the log if
+   * removing them would create too many ranges.
    *
-   * @param own the member's superblock, which gives the log's capacity. The repaired sectors stay
-   *     in the log if removing them would create too many ranges.
+   * @param own the member's superblock, which gives the log's capacity
    */
   public void begin(Superblock own) {
     BadBlockLog rest = agreed.without(repaired.get());
@@ -155,9 +154,7 @@ public final class BadBlocks {
     return fitting;
   }
 
-  /**
-   * Commits the log at the end of a membership change, and returns whether the change modified it.
-   */
+  /** Commits the log at the end of a membership change, and returns whether the log has changed. */
   public boolean commit() {
     BadBlockLog before = agreed;
     agreed = log.get();
@@ -165,8 +162,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Records repaired sectors, which subsequent membership changes remove from the log. No write may
-   * reach these sectors in the meantime.
+   * Records that sectors have been repaired, so that later membership changes remove the sectors
+   * from the log. No write may reach the repaired sectors until they are removed from the log.
    */
   public void repaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.with(good));

@@ -59,10 +59,10 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Reads a disk for an array that is being assembled, like {@link #read}. Also rejects a disk that
-   * may have been reused for other data since it was a member.
+   * Reads a disk for an array that is being assembled, like {@link #read}. This method also rejects
+   * a former member that may have been reused for other data.
    *
-   * @param force whether to accept such a disk anyway
+   * @param force whether to accept a possibly reused disk anyway
    */
   public static CandidateDisk admit(BlockDevice device, boolean force) throws IOException {
     CandidateDisk candidate = read(device);
@@ -91,7 +91,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Rejects the disk if it has a partition with data that no other current member of the array has.
+   * Rejects the disk if one of its partitions holds data that is missing from every other current
+   * member of the array.
    */
   public void compareWith(List<CandidateDisk> all) throws IOException {
     if (PartitionDataOwnershipChecker.isForeign(copy(), peerCopies(all))) {
@@ -117,8 +118,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Returns whether the disk has a partition with data that no other current member has, even if
-   * that data has a recognized signature.
+   * Returns whether one of the disk's partitions holds data that is missing from every other
+   * current member. Data with a recognized signature also counts.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
     return PartitionDataOwnershipChecker.isAnyForeign(copy(), peerCopies(all));
@@ -141,7 +142,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Erases the signatures of foreign data that may have been written since the disk was a member.
+   * Erases the signatures of foreign data. Another program may have written that data after the
+   * disk left the array.
    */
   public void eraseLaterOwner() throws IOException {
     if (DiskReuseDetector.find(device, metadata).isPresent()

@@ -21,9 +21,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One request to a disk. {@link #submit} sends the request, and {@link #execute} sends it and
- * waits. The request joins a batch if the disk can start it without blocking, and otherwise runs on
- * a thread of {@link Env#io}.
+ * One request to a disk. {@link #submit} sends the request, and {@link #execute} sends the request
+ * and waits. The request joins a batch if the disk can start the request without blocking. A
+ * request that cannot join a batch runs on a thread of {@link Env#io}.
  *
  * <p>For the caller, the request ends when the disk completes it or when it is {@linkplain #abandon
  * abandoned}. An abandoned request may still access its buffer, so a request uses a copy of the
@@ -37,8 +37,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
   /**
-   * The threshold for a request that is never treated as late, because its caller has no
-   * alternative to waiting.
+   * The latency threshold for a request that never counts as late. This value applies when the
+   * caller has no alternative to waiting.
    */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
@@ -86,12 +86,12 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   void release() {}
 
   /**
-   * Sends the request, at the latest with the next {@link Batch#submit}. This method never rejects
-   * a request; if the disk has been abandoned, the request ends with a failure.
+   * Sends the request, either immediately or with the next {@link Batch#submit}. This method never
+   * rejects a request. If the array has abandoned the disk, the request ends with a failure.
    *
-   * @param batch the caller's batch, or null if the caller has none and waits
-   * @param waits whether the caller will wait for completion; if so, the caller executes the
-   *     request itself when no thread is available
+   * @param batch the caller's batch, or null if the caller has no batch and waits for the request
+   * @param waits whether the caller will wait for completion; a waiting caller executes the request
+   *     itself if no thread is available
    */
   public final void submit(@Nullable Batch batch, boolean waits, CompletionListener end) {
     onEnd = () -> end.ended(finish());
@@ -136,8 +136,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it
-   * could only take effect too late.
+   * Executes the request unless it has been abandoned. An abandoned request is not sent, because
+   * its effect would come too late.
    */
   private void callIfAwaited() throws IOException {
     if (!left) {
@@ -203,7 +203,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Abandons the request, so that a caller that is still waiting continues with the given failure.
+   * Abandons the request. If the caller is still waiting, the caller receives the given failure and
+   * continues.
    */
   final void abandon(IOException why) {
     if (!isBound && disk.left(this)) {

@@ -10,8 +10,8 @@ public final class DiskSizeCompatibilityChecker {
   private DiskSizeCompatibilityChecker() {}
 
   /**
-   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux would
-   * instead increase a logical block size that is too small.
+   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux behaves
+   * differently: it increases a logical block size that is too small.
    */
   public static void checkLogicalBlockSize(BlockDevice disk, int bytes) throws ArrayException {
     if (!Superblock.isLogicalBlockSize(bytes)) {

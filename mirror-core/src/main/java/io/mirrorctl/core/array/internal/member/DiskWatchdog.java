@@ -16,11 +16,12 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors the disks of an array while they have requests in flight, and reports
- * disks that do not respond in time so that they can be failed.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
+ * reports each disk that does not respond in time, so that the array can fail the disk.
  *
- * <p>Time advances in timer steps, and a delayed step counts as at most two steps. If the process
- * is stopped or the machine is suspended, the pause therefore does not count against the disks.
+ * <p>The watchdog measures time in timer ticks, and a delayed tick counts as at most two ticks. If
+ * the process is stopped or the machine is suspended, the pause therefore does not count toward a
+ * disk's timeout.
  *
  * <p>Threading: any thread.
  */
@@ -28,8 +29,8 @@ public final class DiskWatchdog {
   private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The disk timeout that applies while an urgent caller is waiting. The value is the time that a
-   * sleeping disk needs to wake up.
+   * The disk timeout that applies between a call to {@code shortenTimeout} and the matching call to
+   * {@code restoreTimeout}. The value is the time that a sleeping disk needs to wake up.
    */
   public static final long SHORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -37,8 +38,8 @@ public final class DiskWatchdog {
   @FunctionalInterface
   public interface TimeoutHandler {
     /**
-     * Handles an unresponsive disk, and {@linkplain MemberDevice#abandon abandons} it if and when
-     * that is appropriate.
+     * Handles an unresponsive disk. The handler decides whether and when to {@linkplain
+     * MemberDevice#abandon abandon} the disk.
      */
     void silent(MemberDevice device, String cause);
   }
@@ -56,8 +57,7 @@ public final class DiskWatchdog {
   private volatile boolean closing;
 
   /**
-   * The number of urgent callers, which have shortened the timeout and are still waiting for the
-   * array.
+   * The number of callers that have shortened the disk timeout and are still waiting for the array.
    */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
@@ -87,8 +87,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Returns the counter of asynchronous requests that occupy a thread because their disk could not
-   * start them without blocking.
+   * Returns a counter of the asynchronous requests that occupy a thread. A request needs a thread
+   * if its disk cannot start the request without blocking.
    */
   public AtomicInteger threads() {
     return threads;
@@ -99,7 +99,7 @@ public final class DiskWatchdog {
     return reads;
   }
 
-  /** Returns how long a disk may remain unresponsive while no caller has shortened the timeout. */
+  /** Returns the normal disk timeout, which applies unless a caller has shortened it. */
   public long limitNanos() {
     return limitNanos;
   }
@@ -109,8 +109,9 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Sets the listener for unreachable disk servers. The listener is called at each timer step once
-   * requests have waited several seconds for a disconnected server, and must not block.
+   * Sets the listener for unreachable disk servers. Once requests have waited several seconds for a
+   * disconnected server, the watchdog calls the listener on every timer tick. The listener must not
+   * block.
    */
   public void whenUnreachable(Consumer<MemberDevice> listener) {
     whenUnreachable = listener;
@@ -125,8 +126,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Returns the array's response to a disk server's shutdown announcement. An array that is being
-   * closed reports the disk as in use, because it needs the disk for its last writes.
+   * Returns the array's response when a disk server announces its shutdown. A closing array reports
+   * the disk as in use, because the array still needs the disk for the final writes.
    */
   Vote shutdownAnnounced(MemberDevice device) {
     return closing ? Vote.IN_USE : whenStopping.apply(device);
@@ -144,8 +145,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Limits the timeout to the time that a sleeping disk needs to wake up, until {@link
-   * #restoreTimeout} is called.
+   * Shortens the disk timeout until {@link #restoreTimeout} is called. The shortened timeout is at
+   * most the time that a sleeping disk needs to wake up.
    */
   public void shortenTimeout() {
     urgentWaiters.incrementAndGet();
@@ -242,8 +243,8 @@ public final class DiskWatchdog {
     private static final long NANOS_PER_BYTE = 250;
 
     /**
-     * The estimated 99th percentile of the read latency. One slower read raises the estimate as
-     * much as 99 faster reads lower it.
+     * The estimated 99th percentile of the read latency. A read that is slower than the estimate
+     * raises it, and a faster read lowers it. One increase is as large as 99 decreases.
      */
     private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
 

@@ -13,21 +13,21 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Predicate;
 
 /**
- * Detects a hung disk by tracking which requests are in flight and for how long. The detector is
- * independent of how requests are executed.
+ * A detector for hung disks, which tracks the requests in flight and their age. The detector does
+ * not depend on how requests are executed.
  *
- * <p>A disk that is slow under a burst of requests keeps completing them, whereas a hung disk does
- * not. The detector therefore measures the time since the disk last completed a request, while
- * callers are waiting. Reads and writes are tracked separately, because a disk may serve reads but
- * not writes. If the disk keeps completing other requests, a single request may take up to {@link
- * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
+ * detector therefore measures the time since the disk last completed a request. This time advances
+ * only if a caller is waiting. Reads and writes are tracked separately, because a disk may serve
+ * reads but not writes. If the disk keeps completing other requests, a single request may take up
+ * to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
- * <p>Time advances only through {@link #advanceTime} and not by a clock, so no time elapses while
- * this process is paused. Each interval starts at the first timer step after the event that it
- * measures, so a timeout never expires early.
+ * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
+ * process therefore adds no time. After an event such as a completion, the measurement starts at
+ * the next timer tick, so a timeout never expires early.
  *
- * <p>Threading: any thread. The class uses no lock, because every disk request passes through it.
- * Only one thread at a time may advance the time.
+ * <p>Threading: any thread. The detector uses no lock, because every disk request passes through
+ * the detector. Only one thread at a time may advance the time.
  */
 final class HangDetector {
   static final int OVERTAKEN_TIMEOUT_FACTOR = 4;
@@ -52,7 +52,7 @@ final class HangDetector {
      * Creates a tracked request.
      *
      * @param change true for any kind of write or a flush, false for a read
-     * @param late the time after which the caller prefers an alternative to waiting
+     * @param late how long the caller wants to wait before it tries an alternative
      */
     TrackedRequest(boolean change, long late) {
       this.change = change;
@@ -62,7 +62,10 @@ final class HangDetector {
 
   private final Set<TrackedRequest> inFlight = ConcurrentHashMap.newKeySet();
 
-  /** The time without a completion, for reads (index 0) and for writes and flushes (index 1). */
+  /**
+   * The time since the disk last completed a request. Index 0 covers reads, and index 1 covers
+   * writes and flushes.
+   */
   private final AtomicLongArray silent = new AtomicLongArray(2);
 
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};

@@ -8,9 +8,8 @@ import io.mirrorctl.core.block.SectorRange;
  * The largest sector size, in bytes, among an array's members. Every write to the members is a
  * multiple of this size. The size increases when a disk with larger sectors is added.
  *
- * <p>Threading: any thread. A thread that holds a range lock sees the same value until it releases
- * the lock. If a request was aligned before the lock was acquired, its alignment must be checked
- * again.
+ * <p>Threading: any thread. The size does not change while a thread holds a range lock. A thread
+ * that aligned a request before acquiring the range lock must check the alignment again.
  */
 public final class MaxMemberSectorSize {
   /** The maximum sector size of a member. Linux md writes its metadata in blocks of this size. */
@@ -32,8 +31,8 @@ public final class MaxMemberSectorSize {
   }
 
   /**
-   * Increases the size. Must be called while no range of the array is locked and no data is being
-   * copied.
+   * Increases the sector size. The caller must ensure that no range of the array is locked and that
+   * no data is being copied.
    */
   public void increaseTo(int next) {
     checkArgument(

@@ -38,7 +38,10 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: any thread. The disk's role and state in the array are in its {@link MirrorLeg}.
  */
 public final class Member {
-  /** The size of the pieces in which a read that is not aligned to sectors is performed. */
+  /**
+   * The piece size for unaligned reads. A read that is not aligned to sectors is split into pieces
+   * of this size.
+   */
   private static final long UNALIGNED_READ_BYTES = 1 << 20;
 
   private final MemberDevice device;
@@ -129,9 +132,9 @@ public final class Member {
   }
 
   /**
-   * Returns the sector up to which an interrupted rebuild had copied the data before the member was
-   * re-added. Below this sector, only dirty chunks need copying. The offset is not written to the
-   * superblock, because Linux md would then skip those dirty chunks.
+   * Returns the sector that an interrupted rebuild had reached before the member was re-added.
+   * Below the returned sector, only dirty chunks need copying. The offset is not written to the
+   * superblock, because Linux md would skip the dirty chunks below a stored offset.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -149,7 +152,10 @@ public final class Member {
     return superblock.devNumber();
   }
 
-  /** Runs writes of bitmap pages while no other bitmap writes to this member are in flight. */
+  /**
+   * Runs the given bitmap page writes, and excludes all other bitmap writes to this member until
+   * they have finished.
+   */
   public void exclusively(IoTask writes) throws IOException {
     pages.lock();
     try {
@@ -281,8 +287,8 @@ public final class Member {
   }
 
   /**
-   * Reads a range that is not aligned to sectors. A request is unaligned if the caller aligned it
-   * before a member with larger sectors was added.
+   * Reads a range that is not aligned to sectors. A request can become unaligned if a member with
+   * larger sectors is added after the caller has aligned the request.
    */
   private void readUnaligned(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
@@ -389,8 +395,8 @@ public final class Member {
   }
 
   /**
-   * Returns the sectors in the given ranges that are logged as bad but that a write still attempts.
-   * These sectors hold valid data if such a write has just succeeded.
+   * Returns the given sectors that are in the bad-block log but that writes do not skip. The
+   * returned sectors hold valid data if a write to them has just succeeded.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
@@ -407,16 +413,16 @@ public final class Member {
   }
 
   /**
-   * Returns the subset of the given sectors for which this member of a clustered array has no valid
-   * data.
+   * Returns those of the given sectors that have no valid data on this member. Applies to members
+   * of a clustered array.
    */
   public BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
   }
 
   /**
-   * Returns the subset of the given array sectors that the on-disk log lists as bad, rounded to the
-   * pieces into which reads are split.
+   * Returns those of the given array sectors that the on-disk log lists as bad. The result is
+   * rounded to the piece size that is used to split reads.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -473,8 +479,9 @@ public final class Member {
   }
 
   /**
-   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the
-   * sectors whose data is missing from the member, and a write to a listed sector repairs it.
+   * Returns whether the member has the kind of bad-block log that non-clustered arrays use. A
+   * non-clustered log lists the sectors whose data is missing from the member. Writing to a listed
+   * sector repairs that sector.
    */
   public boolean logsMissingData() {
     return superblock.bblogSize() > 0 && !superblock.has(SuperblockFeature.CLUSTERED);
@@ -501,10 +508,10 @@ public final class Member {
   }
 
   /**
-   * Logs array sectors that this member does not receive because no member can read them. The log
-   * is stored with the next superblock.
+   * Adds array sectors to this member's bad-block log because no member can read them, so their
+   * data cannot be copied here. The log is stored with the next superblock.
    *
-   * @return false if the log has no space for them
+   * @return false if the log has no space for the sectors
    */
   public boolean logMissing(BadBlockLog lost) {
     return badBlocks.addIfFits(onDevice(lost), superblock);
@@ -515,10 +522,7 @@ public final class Member {
     return ofArray.moved(superblock.dataOffset());
   }
 
-  /**
-   * Records that data that was just written cannot be read back, and returns the exception to
-   * report.
-   */
+  /** Records a failure to read back newly written data, and returns the exception to report. */
   public IOException unreadable(SectorRange range, IOException cause) {
     sawWriteError();
     return logsBadBlocks() ? new BadSectors(this, BadBlockLog.of(range), cause) : cause;
@@ -554,8 +558,8 @@ public final class Member {
   }
 
   /**
-   * Signals that a member could not be flushed. After any failed flush, writes that the member
-   * completed earlier may never become durable, and the next flush may not report their loss.
+   * Signals that a member could not be flushed. After a failed flush, the member's earlier writes
+   * may never become durable. The next flush may not report that those writes were lost.
    */
   public static final class FailedFlush extends DeviceException {
     private static final long serialVersionUID = 1L;

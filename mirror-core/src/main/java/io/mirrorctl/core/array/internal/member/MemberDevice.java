@@ -41,8 +41,8 @@ import org.jspecify.annotations.Nullable;
  * until those writes have completed.
  *
  * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
- * responds. An abandoned disk receives no new requests, so it blocks at most as many threads as it
- * had requests in flight.
+ * responds. An abandoned disk receives no new requests. An abandoned disk therefore blocks at most
+ * one thread for each request that was in flight.
  */
 public final class MemberDevice extends DelegatingBlockDevice {
   /** The failure cause that is reported for a disk whose server is shutting down. */
@@ -76,7 +76,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   private volatile String dismissal;
   private volatile boolean lagging;
 
-  /** Whether the disk's server has announced its shutdown and is still serving. */
+  /** Whether the disk's server has announced its shutdown but still accepts requests. */
   private volatile boolean stopping;
 
   public MemberDevice(BlockDevice device, DiskWatchdog watch, Env env) {
@@ -246,8 +246,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
         batch.onSubmit(request::toThread);
         return true;
       }
-    } catch (RuntimeException
-        | Error e) { // For example, memory ran out. The retry on a thread determines the result.
+    } catch (RuntimeException | Error e) {
+      // For example, memory ran out. The retry on a thread determines the result.
       LOG.log(
           Level.WARNING,
           "{0}: cannot start a request asynchronously, retrying on a thread: {1}",
@@ -344,8 +344,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns the disk's current fault, if any. An announced shutdown counts as a fault, so that the
-   * disk is neither relied on nor re-added.
+   * Returns the disk's current fault, if any. An announced server shutdown counts as a fault, so
+   * that the array neither relies on the disk nor re-adds it.
    */
   @Override
   public Optional<String> trouble() {
@@ -358,8 +358,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Announces that the array is about to continue without this disk. The disk is then abandoned as
-   * soon as it delays a request.
+   * Announces that the array is about to continue without this disk. After this call, the disk is
+   * abandoned as soon as it delays a request.
    *
    * @param cause the human-readable reason, or null if the disk stays in use after all
    */
@@ -388,7 +388,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
     leaveBehind();
   }
 
-  /** Excludes the requests sent to this disk when this node waits for its I/O to drain. */
+  /** Makes this node ignore this disk's requests when the node waits for its I/O to drain. */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();
@@ -512,8 +512,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Closes the disk. Waits for writes and flushes unless the disk has been abandoned, and only
-   * briefly for any other request.
+   * Closes the disk. This method waits for writes and flushes to complete, unless the disk has been
+   * abandoned. This method waits only briefly for other requests.
    */
   @Override
   public void close() throws IOException {
@@ -525,8 +525,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Waits for writes and flushes unless the disk has been abandoned, and briefly for any other
-   * request.
+   * Waits for writes and flushes to complete, unless the disk has been abandoned. This method waits
+   * only briefly for other requests.
    *
    * @return whether all requests have completed
    */
@@ -551,7 +551,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers are paused while all requests are
+   * Advances the timers of the requests in flight. The timers do not advance if all requests are
    * still waiting for the lease and none has been submitted.
    */
   void advanceTime(long nanos) {
@@ -583,8 +583,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns whether a caller has been waiting for the given time and the session with the disk
-   * server is lost.
+   * Returns whether the session with the disk server is lost and a caller has already waited for
+   * the given time.
    */
   public boolean isUnreachableFor(long nanos) {
     return detector.isSilentFor(nanos)

@@ -47,9 +47,9 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns the superblock extension that records this size. The extension does not repeat the
-   * value of md's field, because that copy would become stale if an earlier release cleared the
-   * field.
+   * Returns the superblock extension that records this size. If md's {@code logical_block_size}
+   * field holds the size, the extension does not repeat it. A repeated value would become stale if
+   * an earlier release cleared md's field.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(
@@ -57,8 +57,8 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member's sectors are larger than the recorded size, and clients see or
-   * may once have seen the larger size.
+   * Returns a warning if a member's sectors are larger than the recorded sector size. The warning
+   * applies only if clients see the larger size, or may have seen it in the past.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

@@ -7,9 +7,8 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import java.nio.ByteBuffer;
 
 /**
- * The data of a write, as one reference-counted copy that the requests to all members share. The
- * copy is retained until the last request that may read it has completed, even if that request has
- * been abandoned.
+ * A reference-counted copy of a write's data. The requests to all members share this copy. The copy
+ * is retained until every request that may read it has completed, including abandoned requests.
  *
  * <p>Threading: any thread.
  */

@@ -66,9 +66,9 @@ public final class DiskFailureRecorder {
   }
 
   /**
-   * Queues a report for a member that is failed between the given event counts. The member's own
-   * event count can be far lower, because a takeover advances the count without writing to a member
-   * that is about to be failed.
+   * Queues a failure report for a member. The member was marked as failed between the event counts
+   * {@code before} and {@code after}. The member's own event count can be far lower, because a
+   * takeover advances the count without writing to a member that is about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());

@@ -9,12 +9,14 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * The agreement of all nodes of an array to an automatic re-add, stored in the {@link
- * DiskFailureRecord}. A node registers in the record if it has automatic re-add enabled. The node
- * also marks itself as ready for each disk that it has been able to reach for long enough.
+ * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement
+ * is stored in the {@link DiskFailureRecord}. A node registers in the record if it has automatic
+ * re-add enabled. A node also marks itself as ready for a disk once the disk has been reachable for
+ * long enough.
  *
- * <p>A node of an earlier release never registers, and thereby suspends automatic re-adds. The
- * suspension is necessary because such a node does not record an operator's {@code fail} command.
+ * <p>A node that runs an earlier release never registers, so its presence suspends automatic
+ * re-adds. The suspension is necessary because earlier releases do not record an operator's {@code
+ * fail} command.
  */
 public final class DiskReAddConsensus {
   private final ClusterPort cluster;

@@ -24,9 +24,10 @@ import java.util.function.Supplier;
  * (docs/protocols/fencing.md, Planned shutdown).
  *
  * <p>The server keeps serving during the membership change, so no request times out or is
- * abandoned. A member is failed only if another complete copy responds, and if the member will
- * later be re-added automatically using the bitmap. If either condition is not met, the array waits
- * for the server to restart.
+ * abandoned. The handler marks a member as failed only under two conditions. First, another
+ * complete copy must be responding. Second, the member must qualify for a later automatic re-add
+ * that uses the bitmap. If the member cannot be marked as failed, the array waits for the server to
+ * restart.
  *
  * <p>Threading: any thread. One member is released at a time.
  */
@@ -118,8 +119,8 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns whether the member's role would stay vacant if the member were failed. Otherwise a
-   * spare or a replacement would take over the role, and the member could not return.
+   * Returns whether the member's role would stay vacant if the member were marked as failed. If a
+   * spare or a replacement took over the role, the member could not return.
    */
   private static boolean keepsRole(MemberSet set, MirrorLeg leg) {
     return set.notFaulty().stream()

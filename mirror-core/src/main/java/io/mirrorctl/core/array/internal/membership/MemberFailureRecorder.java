@@ -13,8 +13,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The driver that records member failures in the superblocks, one attempt at a time. Writers wait
- * here until the failures are recorded (decision 2).
+ * The component that records member failures in the superblocks. It makes one attempt at a time.
+ * Writers wait in this class until the failures are recorded (decision 2).
  *
  * <p>Threading: the caller must hold the lock of {@link MemberSetManager}, except for {@link
  * #isUnsettled} and {@link #await}.
@@ -28,7 +28,7 @@ final class MemberFailureRecorder {
   private final Ticker ticker;
   private volatile boolean unsettled;
 
-  /** The time since which a member failure has been waiting to be recorded. */
+  /** The time at which a member failure started waiting to be recorded. */
   private long unsettledSince;
 
   private boolean running;
@@ -142,10 +142,9 @@ final class MemberFailureRecorder {
         while (unsettled && (running || attempts == before)) {
           changed.await();
         }
-        if (unsettled
-            && failure
-                != null) { // If the attempt succeeded, another member has failed in the meantime
-          // and the loop continues.
+        // If the attempt succeeded, another member has failed in the meantime and the loop
+        // continues.
+        if (unsettled && failure != null) {
           boolean isGone = DeviceException.kindOf(failure) == IoFailure.GONE;
           throw new DeviceException(
               isGone ? IoFailure.GONE : IoFailure.OTHER,

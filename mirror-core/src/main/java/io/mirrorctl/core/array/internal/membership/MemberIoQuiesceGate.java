@@ -13,15 +13,16 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A barrier that suspends member I/O, so that the set of members can change while no I/O is in
- * flight (docs/protocols/array.md, A change of members). Each request takes a permit, called a
- * pass, before it accesses the members.
+ * A barrier that suspends member I/O, so that no I/O is in flight when the set of members changes
+ * (docs/protocols/array.md, A change of members). Each request takes a permit, called a pass,
+ * before it accesses the members.
  *
- * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A request must return its
- * pass before waiting for anything other than the members that it accesses.
+ * <p>Between {@link #hold} and {@link #resume}, no request has a permit. A request that has a
+ * permit may wait only for the members that it accesses. To wait for anything else, the request
+ * must first return its permit.
  *
  * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each
- * for its own reason. I/O resumes when all of those callers have called {@link #resume}.
+ * for its own reason. I/O resumes when every caller that suspended it has called {@link #resume}.
  */
 public final class MemberIoQuiesceGate {
   private final Ticker ticker;
@@ -37,7 +38,7 @@ public final class MemberIoQuiesceGate {
   /** The number of threads that are waiting for I/O to resume. */
   private int waiting;
 
-  /** The reason why I/O is permanently refused, or null while the gate is not closed. */
+  /** The reason why member I/O is permanently refused, or null if it is not. */
   private volatile String closed;
 
   public MemberIoQuiesceGate(Ticker ticker) {
@@ -90,12 +91,12 @@ public final class MemberIoQuiesceGate {
     }
   }
 
-  /** Returns whether the gate is closed permanently. */
+  /** Returns whether member I/O is permanently refused. */
   public boolean isClosed() {
     return closed != null;
   }
 
-  /** Throws if the gate was closed. */
+  /** Throws if member I/O is permanently refused. */
   public void checkOpen() throws DeviceException {
     String reason = closed;
     if (reason != null) {
@@ -129,8 +130,8 @@ public final class MemberIoQuiesceGate {
   }
 
   /**
-   * Returns whether I/O is suspended, including while a suspension is still waiting for requests to
-   * complete.
+   * Returns whether I/O is suspended. The result is already true when a suspension is still waiting
+   * for requests to complete.
    */
   boolean isHeld() {
     lock.lock();
@@ -141,7 +142,10 @@ public final class MemberIoQuiesceGate {
     }
   }
 
-  /** Waits until all admitted requests have completed. The gate must be suspended or closed. */
+  /**
+   * Waits until all admitted requests have completed. Member I/O must already be suspended or
+   * permanently refused.
+   */
   public void awaitDrained() {
     lock.lock();
     try {
@@ -182,8 +186,8 @@ public final class MemberIoQuiesceGate {
   }
 
   /**
-   * Makes {@link #enter} fail with the given reason from now on, unless the gate is already closed.
-   * Returns immediately.
+   * Makes {@link #enter} fail with the given reason from now on. Does nothing if member I/O is
+   * already permanently refused. Returns immediately.
    */
   public void fail(String reason) {
     lock.lock();

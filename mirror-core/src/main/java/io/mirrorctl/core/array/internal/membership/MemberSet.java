@@ -189,8 +189,9 @@ public final class MemberSet {
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks. Each member then has valid data for either
-   * all of a part or none of it, so each part can be read from one member.
+   * Splits the sectors at the boundaries of bad blocks. On any one member, a resulting part is
+   * either entirely valid or entirely invalid. Each part can therefore be read from a single
+   * member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());

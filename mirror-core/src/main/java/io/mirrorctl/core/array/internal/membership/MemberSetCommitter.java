@@ -60,8 +60,8 @@ public final class MemberSetCommitter {
     List<ParallelMemberIo.Failure> conclude(MemberSet set);
 
     /**
-     * Returns whether a failed write to the last in-sync member can be retried, which is the case
-     * if the member has only lost unflushed writes.
+     * Returns whether a failed write to the last in-sync member can be retried. A retry is possible
+     * if the member's only fault is that it lost unflushed writes.
      */
     boolean canRetry(ParallelMemberIo.Failure last);
 
@@ -90,7 +90,10 @@ public final class MemberSetCommitter {
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
-  /** The number of running urgent operations that read what other nodes have written. */
+  /**
+   * The number of urgent operations in progress that read data from other nodes' writes. An urgent
+   * operation accesses members when all nodes have suspended I/O.
+   */
   private final AtomicInteger readings = new AtomicInteger();
 
   MemberSetCommitter(MemberSetManager members, MemberIoQuiesceGate gate, ClusterPort cluster) {
@@ -130,9 +133,9 @@ public final class MemberSetCommitter {
     Commit commit = new Commit(step, isDone);
     while (!commit.done) {
       gate.checkOpen();
-      if (!cluster
-          .isShared()) { // A shared array skips this step, because the event counts in its bitmap
-        // headers lag by design.
+      // A shared array skips this step, because the event counts in its bitmap headers lag by
+      // design.
+      if (!cluster.isShared()) {
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
@@ -334,7 +337,10 @@ public final class MemberSetCommitter {
     T run() throws IOException;
   }
 
-  /** Runs an urgent operation. Members that do not respond in time are abandoned. */
+  /**
+   * Runs an operation that accesses members when all nodes have suspended I/O. Members that do not
+   * respond in time are abandoned.
+   */
   <T> T urgently(Urgent<T> work) throws IOException {
     urgent.incrementAndGet();
     try {
@@ -384,8 +390,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Retries a change until the superblocks agree. I/O remains suspended on all nodes until then
-   * (invariant I5).
+   * Retries a change until the superblocks agree. I/O remains suspended on all nodes until the
+   * retries have succeeded (invariant I5).
    */
   private void makeDurable(MemberSetManager.Step wanted) throws IOException {
     boolean agree = false;

@@ -92,7 +92,7 @@ public final class MemberSetManager {
   private final AtomicLong losses = new AtomicLong();
 
   /**
-   * Whether a write has failed to reach every member since the last change of members. Set only by
+   * Whether any write since the last change of members has missed at least one member. Set only by
    * requests that have entered the {@link MemberIoQuiesceGate}.
    */
   private volatile boolean missed;
@@ -227,8 +227,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Records that a member that is being rebuilt does not receive the given sectors of the array,
-   * because no member holds them.
+   * Records that a rebuild cannot copy the given array sectors to a member, because no other member
+   * holds valid data for those sectors.
    */
   public void lacks(Member member, BadBlockLog sectors) {
     var next =
@@ -271,16 +271,16 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether no other in-sync member of the current set may be used. The caller must hold
-   * the lock.
+   * Returns true if the current set has no usable in-sync member apart from the given member. The
+   * caller must hold the lock.
    */
   boolean isLast(Member member) {
     return !condemned.othersRemain(current, member);
   }
 
   /**
-   * Returns whether no other in-sync member of the proposed set, if there is one, may be used. The
-   * caller must hold the lock.
+   * Returns true if a new member set is proposed and that set has no usable in-sync member apart
+   * from the given member. The caller must hold the lock.
    */
   boolean isProposedAsLast(Member member) {
     return !condemned.othersRemain(proposed, member);
@@ -311,17 +311,18 @@ public final class MemberSetManager {
   }
 
   /**
-   * Records that a write has not reached every member to which it was sent. A member that is being
-   * rebuilt may then lack the write in a range that has already been copied. The caller must have
-   * entered the {@link MemberIoQuiesceGate}, so that no change of members can intervene.
+   * Records that a write has missed at least one of the members to which it was sent. If the write
+   * missed a member that is being rebuilt, that member may lack the write in a range that the
+   * rebuild has already copied. The caller must have entered the {@link MemberIoQuiesceGate}, so
+   * that no change of members can intervene.
    */
   public void missed() {
     missed = true;
   }
 
   /**
-   * Returns whether a write has failed to reach every member since the last change. I/O must be
-   * suspended.
+   * Returns whether any write since the last change of members has missed at least one member. I/O
+   * must be suspended.
    */
   public boolean hasMissed() {
     return missed;
@@ -337,8 +338,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Until the
-   * logs are updated, a power failure would lose the repairing write.
+   * Waits until the bad-block logs on disk no longer list any sector that a write has repaired.
+   * Until the logs are updated, a power failure would lose the repairing write.
    */
   public void recordRepairedSectors() throws IOException {
     if (current.hasRepairedSectors()) {
@@ -433,9 +434,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. A write that a removed member
-   * lacks must not be acknowledged earlier, because other nodes could still have continued with
-   * that member.
+   * Resumes I/O after a change of members has completed on all nodes. Before the change completes,
+   * other nodes could still continue with a removed member. A write that the removed member lacks
+   * must therefore not be acknowledged before the change completes.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -545,8 +546,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether a member that is suspect only because it was unresponsive has now completed all
-   * its requests. This may take several seconds.
+   * Returns whether a previously unresponsive member has now completed all its requests. The result
+   * can be true only if the lack of a response was the member's only fault. This method may take
+   * several seconds.
    */
   public boolean isBack(int number) {
     return locked(() -> condemned.silent(number))
@@ -602,8 +604,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member like {@link #condemn}. If the member already had a pending failure that
-   * would have kept it in the array, it becomes faulty instead.
+   * Stops using a member, as {@link #condemn} does. The member may already have a pending failure
+   * that would have kept it in the array. If so, this method marks the member as faulty instead.
    */
   boolean condemnAgain(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

@@ -14,9 +14,9 @@ import java.util.concurrent.Executor;
 import java.util.stream.Stream;
 
 /**
- * The disks that the array has removed while requests to them were still in flight. Such a request
- * could take effect after its disk has been added again, so the disk is not accepted until its
- * requests have completed.
+ * A list of the disks that the array removed when they still had requests in flight. An outstanding
+ * request could take effect after its disk has been added again. The array therefore does not
+ * accept a removed disk until the disk's requests have completed.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -46,7 +46,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Returns a disk of the given set, or a removed disk, that requests in flight may still modify.
+   * Returns a disk that still has requests in flight that may modify it. The disk is either in the
+   * given set or has been removed.
    */
   public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
     return Stream.concat(set.legs().stream().map(MirrorLeg::member), members.stream())
@@ -55,8 +56,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Refuses a disk that requests in flight may still modify, identifying it by its name or by its
-   * superblock.
+   * Refuses a disk if requests in flight may still modify it. The disk is recognized by its name or
+   * by its superblock.
    *
    * @param uuid the device UUID, or null if the disk has none
    */

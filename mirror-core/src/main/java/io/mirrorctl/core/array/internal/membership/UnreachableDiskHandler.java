@@ -12,12 +12,13 @@ import java.util.stream.Stream;
 
 /**
  * The policy that fails a member of a shared array when no node can reach the member's disk server.
- * A dead host then stalls clients for only one session timeout. {@link UnresponsiveDiskPolicy}
- * handles all other cases later, including a server that is connected but slow.
+ * With this policy, a dead host stalls clients for only one session timeout. {@link
+ * UnresponsiveDiskPolicy} handles all other cases later, including a server that is connected but
+ * slow.
  *
- * <p>No disk is failed while this node has no lease or no other available copy, or shortly after
- * such a period. After a network outage, the disk that reconnects first therefore does not cause
- * the other disks to be failed.
+ * <p>The policy fails no disk during a period in which this node has no lease or no other available
+ * copy. The policy also fails no disk for a short time after that period. The delay matters after a
+ * network outage: the first disk to reconnect must not cause the other disks to be failed.
  *
  * <p>Threading: any thread.
  */

@@ -48,7 +48,10 @@ final class UnrecordedMemberFailures {
         || set.inSync().stream().anyMatch(leg -> leg.member() != member && !isOut(leg.member()));
   }
 
-  /** Adds a verdict for a member. Bad sectors accumulate across verdicts. */
+  /**
+   * Records a failure of a member and the consequence of that failure. The bad sectors of
+   * successive failures accumulate.
+   */
   void add(Member member, Verdict verdict) {
     verdicts.merge(
         member, verdict, (known, next) -> next.stays() ? next.withBad(known.bad()) : next);
@@ -122,14 +125,14 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Removes the verdicts that the superblocks now record, except for members that have failed again
-   * in the meantime.
+   * Removes the pending failures that the superblocks now record. A member's entry stays if the
+   * member has failed again in the meantime.
    */
   void remove(Losses recorded) {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
-  /** Removes the verdicts that are already reflected in a member set from another node. */
+  /** Removes the pending failures that another node's member set already reflects. */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
     boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
@@ -239,7 +242,7 @@ final class UnrecordedMemberFailures {
     }
   }
 
-  /** The failed members and their verdicts, as recorded by one change of members. */
+  /** The member failures that one change of members records, each with its consequence. */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
     /** Returns the member set that results from recording these failures. */

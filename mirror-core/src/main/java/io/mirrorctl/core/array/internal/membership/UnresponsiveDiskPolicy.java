@@ -34,7 +34,9 @@ public final class UnresponsiveDiskPolicy {
   private final MemberSetManager members;
   private final ClusterPort cluster;
 
-  /** The time since which each member has had no connection while another member was healthy. */
+  /**
+   * The time at which each member was first found disconnected with another member still healthy.
+   */
   private Map<Member, Long> disconnectedSince = Map.of();
 
   public UnresponsiveDiskPolicy(

@@ -182,9 +182,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused slots on a member that is not in sync. Each cleared slot receives the trace
-   * counter from the in-sync members. Without these counters, the member would be mistaken for a
-   * restored snapshot after its next failure.
+   * Clears the unused bitmap slots on a member that is not in sync. Each cleared slot receives the
+   * slot's trace ({@code RollbackDetectionCounter}) from the in-sync members. Without the traces,
+   * the member would be mistaken for a restored snapshot after its next failure.
    *
    * @param inUse the slots of other nodes
    */
@@ -200,9 +200,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Reads the highest trace counter of each slot from the in-sync members. A read error on an
-   * in-sync member is ignored, because it must not fail the new member. At worst, a missing counter
-   * causes a full rebuild later.
+   * Reads the highest trace of each bitmap slot from the in-sync members. A read error on an
+   * in-sync member is ignored, because the error must not fail the new member. At worst, a missing
+   * trace causes a full rebuild later.
    */
   private RollbackDetectionCounter[] inSyncTraces(int slots) {
     var traces = new RollbackDetectionCounter[slots];
@@ -363,7 +363,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
     });
   }
 
-  /** Returns the highest trace of a slot on any in-sync member. */
+  /** Returns the highest trace that any in-sync member stores for a bitmap slot. */
   private RollbackDetectionCounter traceOf(int other) throws IOException {
     RollbackDetectionCounter last = RollbackDetectionCounter.NONE;
     for (MirrorLeg leg : members.readable()) {

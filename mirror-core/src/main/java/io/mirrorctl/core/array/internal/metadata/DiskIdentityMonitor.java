@@ -209,8 +209,8 @@ public final class DiskIdentityMonitor {
     private volatile long lookedAt = ticker.read();
 
     /**
-     * The time since which the disk has lacked only the writes of other nodes, or null if those
-     * writes are not missing.
+     * The time at which the disk was first found to lack other nodes' writes but none of this
+     * node's writes. The value is null if the other nodes' writes are not missing.
      */
     private volatile @Nullable Long laggingSince;
 

@@ -29,8 +29,8 @@ import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 
 /**
- * Applies a change of the member set to the rest of the array: it writes the bitmap slots and
- * superblocks, and publishes the resulting events.
+ * The component that applies a change of the member set to the rest of the array. This class writes
+ * the bitmap slots and superblocks, and publishes the resulting events.
  */
 public final class MemberSetChangeApplier implements MemberSetCommitter.Durability {
   private final ArrayAccessMode access;
@@ -89,9 +89,9 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
     if (access.isReadOnly()) {
       return List.of();
     }
-    if (cluster
-        .isShared()) { // Store the causes of failures first, because the other nodes need them if
-      // this node dies during the change.
+    // Store the causes of failures first, because the other nodes need them if this node dies
+    // during the change.
+    if (cluster.isShared()) {
       members.failures().reportFailures(before, next);
       members.failures().flush();
     }

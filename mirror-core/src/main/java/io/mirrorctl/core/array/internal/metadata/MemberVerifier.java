@@ -76,9 +76,11 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns how a disk differs from the expected member, or an empty result if it is the member.
+   * Returns how a disk differs from the expected member, or an empty result if the disk is the
+   * member.
    *
-   * @param closely whether the traces of other nodes are checked too, if the array is clustered
+   * @param closely whether to also check the traces in other nodes' bitmap slots, if the array is
+   *     clustered
    * @throws IOException if the disk's identity cannot be determined
    */
   Optional<Mismatch> findMismatch(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
@@ -135,10 +137,9 @@ public final class MemberVerifier {
   }
 
   private static boolean isRebuiltLess(Superblock found, Superblock known) {
-    return found.events()
-            == known
-                .events() // Compare offsets only at the same event count, because the rebuild may
-        // otherwise have restarted from the beginning.
+    // Compare offsets only at the same event count, because the rebuild may otherwise have
+    // restarted from the beginning.
+    return found.events() == known.events()
         && found.has(SuperblockFeature.RECOVERY_OFFSET)
         && known.has(SuperblockFeature.RECOVERY_OFFSET)
         && found.recoveryOffset() < known.recoveryOffset();
@@ -163,8 +164,8 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns the slot of a node whose latest trace should be on all members but is missing from this
-   * disk.
+   * Returns the number of a bitmap slot whose trace on this disk is behind the value that all
+   * members should have.
    */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
@@ -187,10 +188,9 @@ public final class MemberVerifier {
       }
     }
     return lacking.filter(_ ->
-        !members.isCondemned(
-                member) // Ignore a member that is being excluded, because it is already known to
-            // have missed bitmap pages.
-            && bitmap.geometry().equals(geometry));
+        // Ignore a member that is being excluded, because it is already known to have missed bitmap
+        // pages.
+        !members.isCondemned(member) && bitmap.geometry().equals(geometry));
   }
 
   private boolean isOlder(
@@ -214,8 +214,8 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each slot, the trace that all members should have, or 0 for none. The traces are
-   * read from a member that responds immediately.
+   * Returns, for each bitmap slot, the trace that all members should have reached, or 0 if there is
+   * none. The traces are read from a member that responds immediately.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];

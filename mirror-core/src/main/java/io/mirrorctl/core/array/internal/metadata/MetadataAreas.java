@@ -36,7 +36,7 @@ public final class MetadataAreas {
 
   /**
    * Returns the sectors of a member's bitmap and ownership records. The caller must have entered
-   * the I/O gate, because the bitmap can otherwise be resized.
+   * the {@code MemberIoQuiesceGate}; otherwise the bitmap could be resized concurrently.
    */
   public List<SectorRange> slotSectors(Superblock own) {
     if (kind == BitmapKind.NONE) {

@@ -131,9 +131,9 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>mdadm refuses to assemble disks whose creation times differ. The microseconds are therefore
-   * kept while a member is missing or faulty. Once any member has the corrected time, all other
-   * members receive it too.
+   * <p>mdadm refuses to assemble disks whose creation times differ. To keep the times equal, this
+   * method keeps the microseconds as long as a member is missing or faulty. Once any member has the
+   * corrected time, all other members receive it too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -165,16 +165,17 @@ public final class SuperblockWriter {
 
   /**
    * Writes the superblocks, starting with the in-sync members. If no in-sync member can be written,
-   * spares and rebuilding members are not written either. A higher event count on those members
-   * would make the in-sync members look stale.
+   * spares and rebuilding members are not written either. A higher event count on a spare or a
+   * rebuilding member would make the in-sync members look stale.
    *
-   * <p>In-sync members with a lagging event count are written first. This order ensures that no
-   * member lags by two events, and thus looks stale, if this node dies between two writes. If
-   * several members lag, they first receive the same event count as the others.
+   * <p>In-sync members with a lagging event count are written first. If this node dies between two
+   * writes, this order ensures that no member lags by two events, which would make the member look
+   * stale. If several members lag, they first receive the same event count as the others.
    *
    * @param before the member set that the superblocks record now
-   * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark
-   *     the departing members as leaving, which does not yet allow the array to start without them
+   * @param concludes whether a call to {@link #conclude} follows. If true, the superblocks of the
+   *     in-sync members only mark the departing members as leaving. The array cannot yet start
+   *     without a member that is only marked as leaving
    */
   public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
     ImmutableIntArray roles = roles(before, set);
@@ -235,8 +236,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt, until the other members list
-   * it as active. The interim superblock states that the member holds no data.
+   * Returns the interim superblock for a member that is to be rebuilt. The member keeps this
+   * superblock until the other members list it as active. The interim superblock states that the
+   * member holds no data.
    */
   private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -432,9 +434,9 @@ public final class SuperblockWriter {
 
   /**
    * Keeps the device numbers of removed spares marked as faulty. A removed spare's own superblock
-   * still marks it as a spare, so it would otherwise rejoin whenever its disk is available. A
-   * removed active member needs no such mark, because the superblocks show that the array continued
-   * without that member in its role.
+   * still says that the disk is a spare. Without the faulty mark, the removed spare would rejoin
+   * whenever its disk is available. A removed active member needs no faulty mark, because the
+   * superblocks show that the array continued without that member in its role.
    */
   private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();
@@ -452,8 +454,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns whether a superblock only announces an incoming disk to other nodes. Such a superblock
-   * lists no member, not even its own disk.
+   * Returns whether a superblock only announces an incoming disk to other nodes. An announcement
+   * superblock lists no member, not even its own disk.
    */
   public static boolean isAnnouncement(Superblock superblock) {
     return superblock.events() == 0 && superblock.devRoles().isEmpty();

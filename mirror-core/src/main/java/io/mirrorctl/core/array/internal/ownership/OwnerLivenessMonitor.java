@@ -15,10 +15,10 @@ import java.util.function.LongSupplier;
 
 /**
  * A monitor that determines whether another owner's ownership record (claim) is live or abandoned.
- * A claim is live if its block has changed since it was first seen. A claim is silent if its block
- * has not changed for more than three of the owner's renewal intervals. At most one interval is
- * counted between two polls, because a stall of this host or of the disk may also have kept the
- * owner from writing.
+ * A claim is live if its block has changed since the monitor first saw it. A claim is silent if its
+ * block has not changed for more than three of the owner's renewal intervals. The monitor counts at
+ * most one renewal interval between two polls, because a stall of this host or of the disk may also
+ * have kept the owner from writing.
  *
  * <p>Threading: thread-safe.
  */
@@ -61,7 +61,7 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Creates a watch.
+   * Creates a monitor.
    *
    * @param millis a monotonic clock
    */
@@ -78,7 +78,7 @@ final class OwnerLivenessMonitor {
   /**
    * Evaluates the claim blocks of a member and returns the state of each slot.
    *
-   * @param asked the time of {@link #now} at which the read of the blocks began; they may not
+   * @param asked the value of {@link #now} when the read of the blocks began; the blocks may not
    *     reflect later changes
    */
   synchronized List<ClaimState> observe(

@@ -34,19 +34,19 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The ownership records (claims) on the members, which show which nodes use the array. The records
- * warn nodes outside the cluster: nodes of another ZooKeeper ensemble, and nodes that use the array
- * exclusively (docs/reference/formats.md, decision 8).
+ * The manager of the ownership records (claims) on the members. The claims show which nodes use the
+ * array. The claims warn nodes outside the cluster: nodes of another ZooKeeper ensemble, and nodes
+ * that use the array exclusively (docs/reference/formats.md, decision 8).
  *
  * <p>A failure to write a claim does not fail the member, because claims protect against operator
  * mistakes, not against failing disks.
  *
- * <p>The protection has limits. If two owners both finish checking before either writes, the
- * conflict is detected only at the next renewal. An inactive owner whose array was taken may still
- * have writes in flight, and can keep writing until its next check. Claims do not detect a node
- * that starts from copies of the disks while no other node uses the array. Members with sectors
- * larger than 4096 bytes, or without space for the record, have no claims. Spares have no claims
- * either, because a spare that hangs must not delay a takeover.
+ * <p>The protection has limits. If two owners both finish checking before either writes its claim,
+ * the conflict is not detected until the next renewal. If a node takes the array from an inactive
+ * owner, the old owner may still have writes in flight, and can keep writing until its next check.
+ * Claims do not detect a node that starts from copies of the disks when no other node is using the
+ * array. A member has no claims if its sectors are larger than 4096 bytes or if it has no space for
+ * the record. Spares have no claims either, because a spare that hangs must not delay a takeover.
  *
  * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
  * other methods may be called at any time.
@@ -114,10 +114,10 @@ public final class OwnershipClaimManager {
       OwnerLivenessMonitor.ClaimState sight) {}
 
   /**
-   * Creates the claims of an array.
+   * Creates the manager for an array's ownership records.
    *
    * @param claimant notified once, with the reason, when another owner is also using the array;
-   *     nothing may be written from then on
+   *     nothing may be written after the notification
    */
   public OwnershipClaimManager(
       UUID uuid,
@@ -147,11 +147,11 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Checks that no other owner is using the array, and durably writes this node's claim to all
-   * members. Must be called before this node writes anything else.
+   * Checks that no other owner is using the array, and durably writes this node's ownership record
+   * (claim) to all members. Must be called before this node writes anything else.
    *
-   * @param alone whether no other node of this ensemble is using the array, so that its other
-   *     claims were left by nodes that died
+   * @param alone whether this is the only node of its ZooKeeper ensemble that uses the array. If
+   *     true, any other claims of the ensemble were left by dead nodes
    * @param force whether to take the array from an inactive owner
    * @return notices for the operator
    * @throws ArrayException if this node may not take the array; nothing has been changed in that
@@ -194,7 +194,7 @@ public final class OwnershipClaimManager {
 
   /**
    * Returns the claim of another owner that started to use the array at the same time, if there is
-   * one. Both owners detect such a conflict.
+   * one. If two owners start at the same time, both detect the conflict.
    */
   private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
     return found.stream()
@@ -204,7 +204,8 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Returns the claims of other ensembles, after waiting until their owners are known to be silent.
+   * Returns the claims of other ZooKeeper ensembles, after waiting until their owners are known to
+   * have stopped renewing them.
    */
   private List<ForeignClaim> foreign(List<ClaimLocation> places) throws IOException {
     while (true) {
@@ -262,10 +263,9 @@ public final class OwnershipClaimManager {
     IOException failure = null;
     boolean done = false;
     for (ClaimLocation place : places) {
-      if (!place
-          .leg()
-          .receives()) { // Skip members that receive no writes, so that a hung request on one of
-        // them cannot delay this node.
+      // Skip members that receive no writes, so that a hung request on one of them cannot delay
+      // this node.
+      if (!place.leg().receives()) {
         continue;
       }
       try {

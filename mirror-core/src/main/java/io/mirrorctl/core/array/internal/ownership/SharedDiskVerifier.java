@@ -18,10 +18,10 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * A check that a node's disks are the same disks that the other nodes of its cluster use. A copy of
- * a disk has an identical superblock, so without this check each node would continue with its own
- * data. The other nodes continually renew their ownership records (claims), so a disk on which
- * those claims do not change is a copy.
+ * A check that a node uses the same disks as the other nodes of its cluster. A copy of a disk has
+ * an identical superblock, so without this check each node would continue with its own data. The
+ * other nodes continually renew their ownership records (claims). If the other nodes' claims do not
+ * change on a disk, that disk is a copy.
  */
 public final class SharedDiskVerifier {
   /** How long a node that is able to write may leave its claim unchanged. */
@@ -29,7 +29,7 @@ public final class SharedDiskVerifier {
 
   /**
    * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's
-   * I/O was paused, in which case the other nodes' I/O was paused too.
+   * I/O was paused, and therefore that the other nodes' I/O was paused too.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();

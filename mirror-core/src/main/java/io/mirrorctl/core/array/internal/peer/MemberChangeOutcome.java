@@ -23,16 +23,17 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The outcome of another node's member change, as recorded in the members' superblocks. The outcome
- * yields the member set that all nodes use from then on. Reading the outcome changes nothing.
+ * The outcome of another node's change to the members, as recorded in the members' superblocks. The
+ * outcome determines the member set that all nodes use after the change. Reading the outcome
+ * changes nothing.
  *
  * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
  */
 final class MemberChangeOutcome {
   /**
-   * The amount by which the event count skips ahead after a change with an unknown outcome. The
-   * value exceeds the number of increments that could result if several nodes in succession attempt
-   * the change and die.
+   * The amount by which the event count skips ahead after a change with an unknown outcome. Several
+   * nodes in succession may attempt the change and die, and each attempt may raise the event count.
+   * This constant exceeds the total increase that those attempts could cause.
    */
   private static final int ATTEMPTS = 1000;
 
@@ -186,10 +187,10 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the member set that all nodes adopt when no node knows how far a change progressed. A
-   * member that was being re-added but whose superblock was not updated stays faulty, and an
+   * Returns the member set that all nodes adopt when no node knows how far a change progressed. If
+   * a member was being re-added but its superblock was not updated, the member stays faulty. An
    * unreadable member becomes faulty. An unreadable member may be the only one with the newest
-   * metadata, so the event count skips ahead of any count that this member could have.
+   * metadata, so the event count skips ahead of any count that the unreadable member could have.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {

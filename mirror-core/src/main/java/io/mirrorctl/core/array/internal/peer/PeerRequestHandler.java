@@ -155,9 +155,10 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the
-   * disk's checkpoint if the rebuild cannot resume there. Some earlier releases omit that reset, so
-   * the checkpoint is used only if all nodes are known to perform it.
+   * Sets the sector from which the member's rebuild resumes. When a node re-adds a disk, it resets
+   * the disk's rebuild checkpoint if the rebuild cannot resume there. Some earlier releases do not
+   * reset the checkpoint, so this method uses the checkpoint only if all nodes are known to reset
+   * it.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(
@@ -361,8 +362,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Waits until no request is in flight on a member that this node had stopped using but that stays
-   * in the array.
+   * Waits until no request is in flight on a member. Used for a member that this node had stopped
+   * using but that stays in the array.
    */
   private void awaitOutstandingRequests(Member member) {
     try {
@@ -393,8 +394,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Adopts a new member set. Every node writes its slot to a member that starts receiving writes
-   * before any I/O goes to that member.
+   * Adopts a new member set. When a member starts receiving writes, every node first writes its
+   * bitmap slot to that member, before any other I/O goes to it.
    */
   private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();

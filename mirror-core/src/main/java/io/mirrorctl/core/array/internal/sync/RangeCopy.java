@@ -324,7 +324,7 @@ public final class RangeCopy {
 
   /**
    * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must
-   * be inside the I/O gate.
+   * have entered the {@code MemberIoQuiesceGate}.
    */
   private static Map<Member, BadBlockLog> overwritten(
       List<MirrorLeg> targets, BadBlockLog sectors) {
@@ -477,10 +477,11 @@ public final class RangeCopy {
   }
 
   /**
-   * The ranges, by member, in which a late write of this node may have overwritten newer data. A
-   * late write is a write that completed after the node's lease had expired. The first copy of such
-   * a range uses a member without a late write as its source, if there is such a member. Later
-   * copies use the member that serves reads, as on every other node (invariant I10).
+   * The ranges in which a late write of this node may have overwritten newer data, grouped by
+   * member. A late write is a write that completed after the node's lease had expired. The first
+   * time that an affected range is copied, the source is a member without a late write in that
+   * range, if one exists. Later copies of the range use the member that serves reads, as on every
+   * other node (invariant I10).
    *
    * <p>Threading: the same as for {@link RangeCopy}.
    */
@@ -499,8 +500,8 @@ public final class RangeCopy {
     }
 
     /**
-     * Splits the range so that, for each member, a late write covers either all of a part or none
-     * of it.
+     * Splits the range at the boundaries of late writes. On each member, a late write covers either
+     * all of a resulting part or none of it.
      */
     List<SectorRange> split(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());

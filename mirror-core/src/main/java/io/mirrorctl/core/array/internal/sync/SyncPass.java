@@ -247,8 +247,9 @@ public final class SyncPass {
   /**
    * Reconciles the sectors that lie outside the current chunk but share checksum pages with that
    * chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums
-   * of those sectors. A shared array skips this step, because the resync window does not cover
-   * those sectors, and only reports any mismatches later.
+   * of the neighboring sectors. A shared array skips this step, because the resync window does not
+   * cover the neighboring sectors. A shared array only reports any mismatches in those sectors
+   * later.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumComponents kept = checksums.kept().orElse(null);
@@ -298,8 +299,8 @@ public final class SyncPass {
 
   /**
    * Records on disk that everything below the given sector has been copied. The position must not
-   * be the end of the array, because a member with that recovery offset counts as in sync after a
-   * crash.
+   * be the end of the array, because after a crash a member counts as in sync if its recovery
+   * offset is the end of the array.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
