@@ -151,7 +151,7 @@ public record DiskFailureRecord(
     } catch (IllegalArgumentException e) {
       LOG.log(
           Level.WARNING,
-          "the record of disk failures is unreadable ({0}); disks that are faulty now need mirrorctl re-add",
+          "the record of disk failures is unreadable ({0}); use mirrorctl re-add for each disk that is currently faulty",
           e.getMessage());
       return EMPTY;
     }

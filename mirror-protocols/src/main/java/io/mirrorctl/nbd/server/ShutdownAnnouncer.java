@@ -87,7 +87,7 @@ final class ShutdownAnnouncer {
           logged = true;
           LOG.log(
               Level.WARNING,
-              "this disk holds the last current copy, so the shutdown waits up to {0} s for the rebuild of another copy; mirrorctl status on a node shows its progress",
+              "this disk holds the last current copy, so the disk server delays its shutdown by up to {0} s while another disk is rebuilt; to follow the rebuild, run mirrorctl status on a node",
               Long.toString(rebuildTimeout.toSeconds()));
         }
         releaseStart = ticker.read();

@@ -58,7 +58,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "cannot read {0} ({1}); disks that are faulty now need mirrorctl re-add",
+          "cannot read {0} ({1}); use mirrorctl re-add for each disk that is currently faulty",
           path,
           e.getMessage());
       return DiskFailureRecord.EMPTY;

@@ -287,7 +287,7 @@ public final class RememberedArrays implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0} was forgotten, but keeps running on this node: {1}",
+          "{0} was removed from the list of arrays to start automatically, but this node cannot stop it: {1}",
           record.name(),
           e.getMessage());
     }

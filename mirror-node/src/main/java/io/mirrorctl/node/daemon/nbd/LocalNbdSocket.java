@@ -46,7 +46,7 @@ final class LocalNbdSocket implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "attach cannot use this node unless you start it with --nbd: {0}",
+          "mirrorctl attach cannot use this node unless the node is started with --nbd: {0}",
           e.getMessage());
     }
   }
