@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.core.TestTimeout;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -12,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -60,6 +62,13 @@ class DryRunTest {
     return run.out();
   }
 
+  /** A background task updates the notices, which must not happen in the middle of a dry run. */
+  private void awaitNotices(int count) {
+    Awaitility.await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> rig.run("detail", "m", "--json").json().get("notices").size() == count);
+  }
+
   private void done(Object... arguments) {
     Cli.Run run = rig.run(arguments);
     assertThat(run.code()).as(run.err()).isZero();
@@ -71,10 +80,12 @@ class DryRunTest {
 
     assertThat(would("add", "m", next)).contains(next + " would be overwritten and become a spare");
     done("fail", "m", disks.get(1));
+    awaitNotices(1);
     assertThat(would("add", "m", next)).contains("become a member in place of a missing one");
     assertThat(would("re-add", "m", disks.get(1)))
         .contains("be re-added in its former role; only what changed");
     done("remove", "m", disks.get(1));
+    awaitNotices(0);
     assertThat(would("add", "m", disks.get(1))).contains("only what changed since would be copied");
 
     done("add", "m", next); // The disk is still unused.
