@@ -31,7 +31,7 @@ interface BroadcastLockProtocol {
    *
    * @param ran the outcome of a batch that ends with the requests from {@link #publish}
    * @param sequence the sequence number of the message
-   * @param told receives the answers by slot; {@link Answer.Lost#UNTOLD} may be substituted for a
+   * @param told receives the answers by slot; {@link Answer.Lost#UNKNOWN} may be substituted for a
    *     missing answer
    */
   void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);

@@ -46,7 +46,8 @@ final class LocalNbdSocket implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "mirrorctl attach cannot use this node unless the node is started with --nbd: {0}",
+          "cannot create the local NBD socket ({0}); to attach an array through this node, start"
+              + " the node with an NBD address",
           e.getMessage());
     }
   }
