@@ -246,7 +246,7 @@ class AttachFaultsIT {
     var other = CompletableFuture.supplyAsync(() -> attach().runUnchecked());
 
     assertThat(List.of(one.join().status(), other.join().status())).containsExactlyInAnyOrder(0, 1);
-    assertThat(one.join().err() + other.join().err()).contains("has it attached already");
+    assertThat(one.join().err() + other.join().err()).contains("has already attached the array");
   }
 
   /** A user who follows the advice must not lose existing data. */

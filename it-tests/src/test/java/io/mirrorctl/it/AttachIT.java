@@ -114,7 +114,7 @@ class AttachIT {
       assertFilesAreWhole();
       Tool.Output second = mirrorctl("attach", "v", "--nbd", nbd(array.node())).runUnchecked();
       assertThat(second.status()).isEqualTo(1);
-      assertThat(second.err()).contains("v: this host has it attached already");
+      assertThat(second.err()).contains("v: this host has already attached the array");
       mirrorctl("detach", "v").run();
     }
   }

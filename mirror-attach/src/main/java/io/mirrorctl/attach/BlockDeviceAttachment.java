@@ -249,7 +249,7 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private static CommandException attachedAlready(String name, String advice) {
     return new CommandException(
-        ExitCode.FAILED, "%s: this host has it attached already; %s".formatted(name, advice));
+        ExitCode.FAILED, "%s: this host has already attached the array; %s".formatted(name, advice));
   }
 
   private UsableNodeFinder.Found<NbdDevice> connect(ExclusiveClientAttachLock.Client self)
@@ -288,7 +288,7 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "this process may be killed when memory is short: {0}", e.toString());
+      LOG.log(Level.WARNING, "the kernel may kill this process when memory is low, because the OOM score" + " cannot be set: {0}", e.toString());
     }
   }
 
@@ -465,7 +465,7 @@ public final class BlockDeviceAttachment implements Closeable {
         refusedSize = now;
         LOG.log(
             Level.WARNING,
-            "{0}: the device keeps its size until it is attached again: {1}",
+            "{0}: cannot resize the device; detach and attach the array to use its new size: {1}",
             request.array(),
             e.getMessage());
       }

@@ -89,7 +89,7 @@ final class WritebackRequestSocket implements Closeable {
               });
       while (!Await.ends(done, HEARTBEAT)) {
         if (!advancing.getAsBoolean()) {
-          LOG.log(Level.WARNING, "writeback has stalled; a stopping server no longer waits for it");
+          LOG.log(Level.WARNING, "the writeback of cached data has stalled, so the server that is shutting" + " down no longer waits for it");
           return;
         }
         server.write(ByteBuffer.allocate(1));

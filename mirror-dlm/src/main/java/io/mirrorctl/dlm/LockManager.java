@@ -360,11 +360,11 @@ public final class LockManager implements AutoCloseable {
       }
       case JoinOutcome.Full(int members, int needTakeover) ->
           throw new LockspaceFullException(
-              "lockspace %s has no free slot: %d members, %d slots wait for a takeover (Lockspace.takenOver)"
+              "lockspace %s has no free slot: it has %d members, and %d slots of dead nodes are waiting for a takeover (Lockspace.takenOver)"
                   .formatted(name, members, needTakeover));
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
           throw new IOException(
-              "lockspace %s: %s is \"%s\" here and \"%s\" on its members"
+              "lockspace %s: the parameter %s is \"%s\" on this node but \"%s\" on the other members"
                   .formatted(name, parameter, ours, theirs));
       case JoinOutcome.Halted(String reason) ->
           throw new IOException("lockspace %s: %s".formatted(name, reason));

@@ -117,7 +117,7 @@ final class LockSession {
     } catch (LockspaceFullException e) {
       manager.close();
       throw new IOException(
-          "%d Locks instances already use this root path, which is the limit; share one instance per process, or use another root path"
+          "the limit of %d Locks instances per root path has been reached; share one instance per process, or use another root path"
               .formatted(Locks.MAX_PROCESSES),
           e);
     } catch (IOException | RuntimeException e) {

@@ -301,7 +301,7 @@ class FailoverHeadsTest {
       assertThatThrownBy(() -> a.node.ask(bitmap))
           .hasMessageContaining("vol")
           .hasMessageContaining("is LUN 0 of " + TARGET)
-          .hasMessageContaining("log out there first");
+          .hasMessageContaining("log out of the target on that host first");
       initiator.write(0, 1);
     }
     assertThatThrownBy(() -> a.node.ask(new NodeRequest.ChangeLogicalBlocks("vol", 4096)))

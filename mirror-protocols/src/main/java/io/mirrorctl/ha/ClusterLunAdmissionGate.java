@@ -236,7 +236,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       if (copy.isLost()) {
         if (lock.isShared()) {
           throw new IOException(
-              "another node may have a copy of the LUN record and restore it soon");
+              "the LUN record is missing, but another node may still restore it from a copy");
         }
         kept.restore(copy.record());
       }

@@ -96,7 +96,7 @@ public final class ClusterLunAdmissionManager implements Closeable {
                       + " value on all nodes")
                   .formatted(what, parameter, ours, theirs));
       case JoinOutcome.Full(int members, int _) ->
-          throw new IOException("%s: the group is full with %d nodes".formatted(what, members));
+          throw new IOException("%s: the limit of %d nodes has been reached".formatted(what, members));
       case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
     }
   }

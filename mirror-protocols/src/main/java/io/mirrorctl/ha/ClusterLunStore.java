@@ -144,7 +144,7 @@ final class ClusterLunStore implements LunRecordStore {
   }
 
   private IOException changedExternally() {
-    return new IOException("%s was changed by a node that is not a head".formatted(this));
+    return new IOException("%s was changed by a node that is not an iSCSI head".formatted(this));
   }
 
   @Override

@@ -125,7 +125,7 @@ final class IscsiConnection
   void evictLogin() {
     LOG.log(
         Level.INFO,
-        "iscsi {0}: closed during login to make room for other logins from the same address",
+        "iscsi {0}: connection closed during login, because its address has too many" + " logins in progress",
         peer);
     line.abort();
     try {
@@ -215,10 +215,10 @@ final class IscsiConnection
     try {
       begun = login();
     } catch (ProtocolViolation e) {
-      LOG.log(Level.WARNING, "iscsi {0}: closed, {1}", peer, e.getMessage());
+      LOG.log(Level.WARNING, "iscsi {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
       if (loginTimedOut) {
-        LOG.log(Level.WARNING, "iscsi {0}: closed, the login took too long", peer);
+        LOG.log(Level.WARNING, "iscsi {0}: connection closed because the login took too long", peer);
       } else {
         LOG.log(Level.DEBUG, "iscsi {0}: connection lost during login: {1}", peer, e.toString());
       }
@@ -284,7 +284,7 @@ final class IscsiConnection
       if (!server.sessions().enter(wanted, this)) {
         return LoginAnswer.refused(
             LoginStatus.SERVICE_UNAVAILABLE,
-            "commands of the session that this login replaces are still in flight on a disk");
+            "the previous session of this initiator still has commands in flight on a disk");
       }
       ends = wanted;
       server.sessions().awaitAbandonedSessions(wanted, this);
@@ -294,7 +294,7 @@ final class IscsiConnection
     if (!moveTo(agreed.isDiscovery() ? server.discoveries() : server.places())) {
       return LoginAnswer.refused(
           LoginStatus.OUT_OF_RESOURCES,
-          "there are %d sessions already"
+          "the limit of %d sessions has been reached"
               .formatted(
                   agreed.isDiscovery() ? server.config().logins() : server.config().sessions()));
     }
@@ -354,7 +354,7 @@ final class IscsiConnection
 
   private void refuse(String initiator, LoginAnswer answer, LoginPduCodec responses)
       throws IOException, InterruptedException {
-    LOG.log(Level.WARNING, "iscsi {0} {1}: login refused, {2}", peer, initiator, answer.reason());
+    LOG.log(Level.WARNING, "iscsi {0} {1}: login refused: {2}", peer, initiator, answer.reason());
     server.targets().refused(initiator, peer, answer.reason());
     if (answer.status() == LoginStatus.AUTHENTICATION_FAILED) {
       if (!moveTo(server.penalties())) {

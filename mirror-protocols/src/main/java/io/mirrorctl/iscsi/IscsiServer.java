@@ -95,7 +95,7 @@ public final class IscsiServer implements Closeable {
       same.getFirst().evictLogin();
     }
     if (!server.logins().tryTake()) {
-      LOG.log(Level.WARNING, "iscsi {0}: closed, too many logins are in progress", peer);
+      LOG.log(Level.WARNING, "iscsi {0}: connection closed because too many logins are in progress", peer);
       socket.close();
       return;
     }
@@ -115,7 +115,7 @@ public final class IscsiServer implements Closeable {
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       LOG.log(
           Level.WARNING,
-          "iscsi {0}: closed, cannot start a thread for the connection: {1}",
+          "iscsi {0}: connection closed because no thread can be started for it: {1}",
           peer,
           e.toString());
       connection.refuse();

@@ -36,11 +36,11 @@ public record NbdTls(
   public NbdTls {
     if (mode != Mode.OFF && (certificates.isEmpty() || key.isEmpty())) {
       throw new IllegalArgumentException(
-          "TLS needs a certificate and its private key; give both, as by --tls-cert and --tls-key");
+          "TLS needs a certificate and its private key; specify both --tls-cert and --tls-key");
     }
     if (mode == Mode.ALLOW && clientAuthority.isPresent()) {
       throw new IllegalArgumentException(
-          "client certificates protect nothing while plain text is allowed; require TLS");
+          "client certificates give no protection while unencrypted connections are" + " allowed; require TLS");
     }
   }
 

@@ -191,7 +191,7 @@ class RegistrationRequestTest {
         .map(ILoggingEvent::getFormattedMessage)
         .singleElement()
         .asString()
-        .contains("255 of them belong to forgetful", "CLEAR");
+        .contains("255 belong to forgetful", "CLEAR");
   }
 
   private static RegistrationRequest register(NexusSession who, long key) {

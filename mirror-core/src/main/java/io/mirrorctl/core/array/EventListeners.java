@@ -24,7 +24,7 @@ final class EventListeners implements Consumer<ArrayEvent> {
       try {
         listener.happened(event);
       } catch (RuntimeException e) {
-        LOG.log(Level.ERROR, "a listener failed on " + event, e);
+        LOG.log(Level.ERROR, "an event listener threw an exception for the event " + event, e);
       }
     }
   }

@@ -484,8 +484,7 @@ public final class Members {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "the superblock of {0} still marks the disk as being added, although the"
-              + " operation was cancelled: {1}",
+          "adding {0} was cancelled, but its superblock could not be reset: {1}",
           announced.member(),
           e.getMessage());
     }
@@ -645,7 +644,7 @@ public final class Members {
       }
       if (own.equals(Optional.of(member.uuid()))) {
         throw ArrayException.failed(
-            "%s is in the array already, as %s; remove that first"
+            "%s is in the array already, as %s; remove that member first"
                 .formatted(device.name(), member.disk()));
       }
     }

@@ -159,7 +159,7 @@ public final class AioEngine implements Closeable {
         } catch (RejectedExecutionException | OutOfMemoryError noThread) {
           LOG.log(
               Level.WARNING,
-              "no thread is available for requests that are queued behind a disk",
+              "no thread is available to run the queued disk requests",
               noThread);
         }
       }

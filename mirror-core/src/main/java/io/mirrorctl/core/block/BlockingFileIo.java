@@ -157,7 +157,7 @@ final class BlockingFileIo {
       if (whole == 0) {
         throw new DeviceException(
             IoFailure.OTHER,
-            "pwrite %d bytes at %d of %s: only %d were written"
+            "cannot write %d bytes at offset %d of %s: only %d were written"
                 .formatted(length - done, offset + done, name, count));
       }
       done += whole;

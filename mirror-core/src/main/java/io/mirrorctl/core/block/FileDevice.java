@@ -486,7 +486,7 @@ public final class FileDevice implements KernelDisk {
     if (Thread.currentThread().isInterrupted()) {
       descriptor.leave();
       throw new InterruptedIOException(
-          "interrupted before %s %d bytes at %d of %s".formatted(what, length, offset, name));
+          "interrupted before the %s of %d bytes at offset %d of %s".formatted(what, length, offset, name));
     }
     return fd;
   }

@@ -127,7 +127,7 @@ final class NvmeReservationKeys {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));
     if (count > MAX_KEYS) {
       throw new DeviceException(
-          IoFailure.OTHER, "%s has %d registered hosts".formatted(name, count));
+          IoFailure.OTHER, "%s reports too many registered hosts: %d".formatted(name, count));
     }
     var found = ImmutableSet.<Long>builder();
     for (long entry = 1; entry <= count; entry++) {

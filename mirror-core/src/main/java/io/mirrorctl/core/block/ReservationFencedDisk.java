@@ -154,7 +154,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
       if (reservations.lacksType()) {
         throw new DeviceException(
             IoFailure.NOT_SUPPORTED,
-            "the disk does not support an all-registrants reservation type");
+            "the disk does not support reservations of type \"Write Exclusive, All Registrants\"");
       }
       boolean guards = keys.stream().map(own::decodePeerKey).anyMatch(ReservationKey::guards);
       var reserved =

@@ -108,7 +108,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     if (unreadable != null) {
       throw new DeviceException(
           IoFailure.MEDIUM,
-          "%d chunks could not be read, the first: %s".formatted(skipped, unreadable.getMessage()),
+          "%d chunks could not be read; the first error was: %s".formatted(skipped, unreadable.getMessage()),
           unreadable);
     }
     return done;

@@ -72,7 +72,7 @@ class LogicalBlocksTest {
       assertThat(device.sizeBytes() % 4096).isZero();
       device.write(4096, filled(1, 4096), WriteOption.NONE);
       assertThatThrownBy(() -> device.write(512, filled(1, 512), WriteOption.NONE))
-          .hasMessageContaining("not whole blocks of 4096 bytes");
+          .hasMessageContaining("not aligned to whole blocks of 4096 bytes");
     }
   }
 

@@ -444,7 +444,7 @@ final class ClusteredArrayJoiner {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: the other nodes have rewritten the metadata, because late writes from this node may have changed it",
+        "{0}: delayed writes of this node may have damaged the metadata, so the other" + " nodes have rewritten it",
         name);
   }
 

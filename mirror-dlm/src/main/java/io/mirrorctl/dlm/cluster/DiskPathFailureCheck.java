@@ -244,7 +244,7 @@ final class DiskPathFailureCheck {
       if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {
         LOG.log(
             Level.WARNING,
-            "this node cannot let the other nodes continue with member {0}, because its own writes to that member are still in flight",
+            "this node cannot leave the array yet, because it still has writes in flight" + " to member {0}",
             number);
         return true;
       }

@@ -163,7 +163,7 @@ final class DlmClusterPort implements ClusterPort {
     long wanted = ClusterRangeLockManager.rangeBytes(sectors * SectorRange.SECTOR_BYTES);
     if (rangeBytes.isPresent() && rangeBytes.get() != wanted) {
       throw ArrayException.failed(
-          "the array is --coherent, in ranges of %d MiB, and would need ranges of %d MiB; stop it on all nodes and assemble it on one without --coherent to give it this size"
+          "the array uses --coherent with lock ranges of %d MiB, but the new size needs ranges of %d MiB; stop it on all nodes, assemble it on one node without --coherent, and resize it there"
               .formatted(rangeBytes.get() >> 20, wanted >> 20));
     }
   }

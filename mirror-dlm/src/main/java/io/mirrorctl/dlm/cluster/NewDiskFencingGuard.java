@@ -176,7 +176,7 @@ final class NewDiskFencingGuard {
       try {
         found.close();
       } catch (IOException e) {
-        LOG.log(Level.INFO, "{0}: closing {1}: {2}", array, found.name(), e.getMessage());
+        LOG.log(Level.INFO, "{0}: cannot close {1}: {2}", array, found.name(), e.getMessage());
       }
     }
   }

@@ -60,13 +60,13 @@ final class StorageFenceAgent implements FenceAgent {
     try {
       io.execute(() -> {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
-          LOG.log(Level.INFO, "{0} will be fenced before the disk is next used", victim);
+          LOG.log(Level.INFO, "fencing of {0} is postponed until the disk is used again", victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       LOG.log(
           Level.WARNING,
-          "{0} will not be fenced until the takeover, because no thread is available now",
+          "fencing of {0} is postponed until the takeover, because no thread is available",
           victim);
     }
   }

@@ -81,7 +81,7 @@ abstract class EventLoopComponent {
         future,
         then,
         () -> {
-          throw new IllegalStateException("the outcome of a read is unknown");
+          throw new IllegalStateException("the outcome of a ZooKeeper read is unknown");
         });
   }
 

@@ -146,7 +146,7 @@ final class ClusterMember {
     heartbeat = entered.heartbeat();
     membership = new MembershipProtocolParticipant(this, entered);
     membership.start(entered.sent());
-    LOG.log(Level.INFO, "{0} has entered the membership view", membership.id());
+    LOG.log(Level.INFO, "{0} is now a member of the cluster", membership.id());
     if (joinTimedOut) {
       withdraw();
     } else {

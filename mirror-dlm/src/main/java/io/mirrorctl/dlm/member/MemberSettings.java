@@ -82,7 +82,7 @@ public record MemberSettings(
     checkPositive("fence retry", fenceRetry);
     if (equaliser.isNegative() || equaliser.compareTo(arbitrationTimeout) >= 0) {
       throw new IllegalArgumentException(
-          "the equaliser is %d ms; it must be less than the arbitration timeout, %d ms"
+          "the arbitration delay (equaliser) is %d ms; it must be less than the arbitration timeout, %d ms"
               .formatted(equaliser.toMillis(), arbitrationTimeout.toMillis()));
     }
     parameters = Collections.unmodifiableSortedMap(new TreeMap<>(parameters));

@@ -144,7 +144,7 @@ final class MembershipProtocolParticipant implements Standing {
           member.phase() == ClusterMember.Phase.JOINING
               || member.phase() == ClusterMember.Phase.MEMBER;
       if (doesIo && !member.gate().causes().contains(HoldCause.LEASE)) {
-        LOG.log(Level.WARNING, "{0}: the lease has expired, I/O is paused", self);
+        LOG.log(Level.WARNING, "{0}: the lease has expired, so I/O is paused", self);
         watched(member.gate().hold(HoldCause.LEASE));
       }
     }

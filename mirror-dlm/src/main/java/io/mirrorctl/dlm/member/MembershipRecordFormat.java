@@ -28,7 +28,7 @@ final class MembershipRecordFormat {
       throws UnreadableRecordException {
     if (data.size() > MAX_BYTES) {
       throw new UnreadableRecordException(
-          "%s: %d bytes, at most %d are expected".formatted(path, data.size(), MAX_BYTES));
+          "%s is %d bytes long, but the maximum is %d".formatted(path, data.size(), MAX_BYTES));
     }
     String text = data.text();
     if (!Bytes.utf8(text).equals(data) || !text.endsWith("\n")) {

@@ -39,7 +39,7 @@ record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
     var read = new BroadcastTokenValueBlock(b.getInt(AT_SEQUENCE), b.get(AT_FLAGS) == 1);
     if (!read.encode().equals(block.content())) {
       throw new IllegalArgumentException(
-          "the value block of the token lock is not of version %d: %s"
+          "the value block of the broadcast token lock does not have format version %d: %s"
               .formatted(VERSION, block.content()));
     }
     return new BroadcastTokenValueBlock(read.sequence(), read.interrupted() || !block.valid());

@@ -158,14 +158,14 @@ final class EnsembleServers {
     if (!servers.equals(used)) {
       LOG.log(
           Level.WARNING,
-          "ZooKeeper''s servers are now {0}; before you restart this process, replace {1} with them in its configuration",
+          "the ZooKeeper servers have changed to {0}; before you restart this process," + " update its configuration, which still lists {1}",
           servers,
           configured);
       try {
         session.updateServerList(servers);
         used = servers;
       } catch (IOException e) {
-        LOG.log(Level.WARNING, "ZooKeeper's new servers %s cannot be used".formatted(servers), e);
+        LOG.log(Level.WARNING, "cannot switch to the new ZooKeeper servers %s".formatted(servers), e);
       }
     }
   }

@@ -101,13 +101,13 @@ record RootZnode(String path) {
       String start = data.substring(0, Math.min(SHOWN, data.length()));
       throw new StoreException(
           Kind.FOREIGN_ROOT,
-          "znode %s exists and is not a mirrorctl store: it holds \"%s\" and not \"%s\"; choose another root"
+          "znode %s exists and is not a mirrorctl store: it holds \"%s\" instead of \"%s\"; choose another root"
               .formatted(path, start.strip(), MARK.strip()));
     }
     if (!data.equals(MARK)) {
       throw new StoreException(
           Kind.OTHER_FORMAT,
-          "znode %s is a \"%s\", but this program supports only \"%s\""
+          "znode %s has the format \"%s\", but this program supports only \"%s\""
               .formatted(path, data.strip(), MARK.strip()));
     }
   }

@@ -86,7 +86,7 @@ public record ZooKeeperOptions(
   private static void millis(String name, Duration time) {
     if (time.toMillis() < MIN_TIMEOUT_MILLIS || time.toMillis() > Integer.MAX_VALUE) {
       throw new IllegalArgumentException(
-          "%s of %d ms: expected %d to %d"
+          "the %s of %d ms is out of range; it must be %d to %d"
               .formatted(name, time.toMillis(), MIN_TIMEOUT_MILLIS, Integer.MAX_VALUE));
     }
   }

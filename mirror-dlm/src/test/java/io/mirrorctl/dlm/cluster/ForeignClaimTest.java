@@ -113,7 +113,7 @@ class ForeignClaimTest {
       second.hookMembers((_, _) -> {
         throw new IOException("it wrote");
       });
-      assertRefused(second, ArrayOptions.DEFAULT, "perhaps a copy of it");
+      assertRefused(second, ArrayOptions.DEFAULT, "it may be a copy");
       rig.files().set(1, member);
       second.hookMembers((_, _) -> {});
       second.assemble();
@@ -137,7 +137,7 @@ class ForeignClaimTest {
       second.hookMembers((_, _) -> {
         throw new IOException("it wrote");
       });
-      assertRefused(second, ArrayOptions.DEFAULT, "perhaps a copy of it");
+      assertRefused(second, ArrayOptions.DEFAULT, "it may be a copy");
       rig.files().set(1, member);
       second.hookMembers((_, _) -> {});
       second.assemble();

@@ -71,7 +71,7 @@ class SaslTest {
           .singleElement()
           .matches(acl -> acl.getId().getScheme().equals("sasl"))
           .matches(acl -> acl.getId().getId().equals("mirror"));
-      assertRefused(nobody, "refuses znode /sasl to a client without a user");
+      assertRefused(nobody, "denies access to znode /sasl for a client without a user");
 
       logInWith(jaas("Client", "username=\"mirror\" password=\"wrong\""));
       assertRefused(nobody.withSasl(), "refuses the session to the login in section Client");

@@ -236,12 +236,12 @@ class ZooKeeperConnectorTest {
     sessions.connect(options().withUser(alice));
     Path mallory = user("mallory:other");
     assertThat(refusal(Kind.USER_REFUSED, options().withUser(mallory)))
-        .contains("refuses znode " + root)
+        .contains("denies access to znode " + root)
         .contains(mallory.toString());
     assertThat(refusal(Kind.USER_REFUSED, options().withUser(user("alice:wrong"))))
-        .contains("refuses znode");
+        .contains("denies access to znode");
     assertThat(refusal(Kind.USER_REFUSED, options()))
-        .contains("refuses znode")
+        .contains("denies access to znode")
         .contains("without a user");
   }
 

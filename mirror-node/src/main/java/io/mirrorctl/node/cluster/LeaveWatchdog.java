@@ -64,9 +64,7 @@ final class LeaveWatchdog implements AutoCloseable {
     ended = true;
     LOG.log(
         Level.WARNING,
-        "node {0} is exiting without leaving its cluster cleanly, because {1}; the"
-            + " other nodes will wait for its lease to expire and then take over its"
-            + " unfinished work",
+        "node {0} is exiting without leaving its cluster cleanly, because {1}. The" + " other nodes will take over when its lease expires",
         name,
         away ? "ZooKeeper does not answer" : "that took too long");
     env.io().execute(node::close);

@@ -222,7 +222,7 @@ final class NodeIncarnationStarter {
     String owner = NodeNameCache.read(node.membership().store()).nameOf(number);
     if (!owner.equals(config.node())) {
       throw new IOException(
-          "node number %d was assigned to node %s before this node had joined; try again"
+          "node number %d was assigned to node %s while this node was joining; try again"
               .formatted(number, owner));
     }
   }
@@ -252,9 +252,7 @@ final class NodeIncarnationStarter {
     if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
       LOG.log(
           Level.WARNING,
-          "node {0}: the session timeout is {1} ms instead of the requested {2} ms,"
-              + " because the setting of the cluster and the limits of ZooKeeper take"
-              + " precedence",
+          "node {0}: the session timeout is {1} ms instead of the requested {2} ms; the" + " cluster''s setting and ZooKeeper''s limits take precedence",
           config.node(),
           Long.toString(counts),
           Long.toString(wanted.get().toMillis()));

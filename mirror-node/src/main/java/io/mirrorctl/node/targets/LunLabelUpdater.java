@@ -133,7 +133,7 @@ final class LunLabelUpdater {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: the LUN label on its disks cannot be used, so this node uses its own record of the LUN: {1}",
+          "{0}: the LUN label on the disks is unusable, so this node uses its locally" + " stored LUN settings: {1}",
           lun.array(),
           e.getMessage());
       return true;
@@ -183,8 +183,7 @@ final class LunLabelUpdater {
       if (!onDisks.get().equals(own)) {
         LOG.log(
             Level.WARNING,
-            "{0}: its disks have a newer record of the reservations than this node, so"
-                + " that record is used",
+            "{0}: using the SCSI reservations stored on the disks, which are newer than" + " those stored on this node",
             lun.array());
         newer.take(onDisks.get());
       }

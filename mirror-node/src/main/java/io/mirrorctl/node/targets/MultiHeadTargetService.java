@@ -473,7 +473,7 @@ public final class MultiHeadTargetService implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
-          "other nodes may treat node {0} as an iSCSI head until it leaves the cluster: {1}",
+          "cannot unregister node {0} as an iSCSI head; it stays registered until it" + " leaves the cluster: {1}",
           node,
           e.getMessage());
     } finally {

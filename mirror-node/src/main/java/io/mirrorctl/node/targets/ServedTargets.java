@@ -140,7 +140,7 @@ final class ServedTargets {
   private void applyRecord(ServedTarget target, TargetRecord now) throws IOException {
     if (!replace(target, now, () -> {})) {
       throw new IOException(
-          "a request is still in flight on a disk from an initiator that %s no longer allows"
+          "a disk has not yet completed a request from an initiator that no longer has access to %s"
               .formatted(now.name()));
     }
   }

@@ -111,8 +111,7 @@ final class TargetChangeLock implements Closeable {
     try {
       if (!changing.tryLock(LOCAL_LOCK_TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
         throw new IOException(
-            "another change of targets on this node is still waiting; mirrorctl nodes"
-                + " shows which node it is waiting for");
+            "an earlier change to the iSCSI targets is still in progress on this node;" + " mirrorctl nodes shows which node it is waiting for");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -231,14 +230,14 @@ final class TargetChangeLock implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "a change of targets has not taken effect on this node yet: {0}",
+          "a change to the iSCSI targets has not taken effect on this node yet: {0}",
           e.getMessage());
       return false;
     } catch (
         RuntimeException
             // This is a bug. Without a retry, the heads that wait for this head would wait forever.
             e) {
-      LOG.log(Level.ERROR, "a change of targets has not taken effect on this node yet", e);
+      LOG.log(Level.ERROR, "a change to the iSCSI targets has not taken effect on this node yet", e);
       return false;
     }
   }

@@ -414,11 +414,11 @@ public final class InterlinkConnectionManager implements Closeable {
   /** Records why the interlink is not connected. A reason that repeats is logged only once. */
   private void recordFailure(InterlinkPeer other, String why) {
     if (closed || status.up()) {
-      LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
+      LOG.log(Level.DEBUG, "a connection of the interlink to {0} failed: {1}", other.name(), why);
       return;
     }
     if (!status.trouble().equals(Optional.of(why))) {
-      LOG.log(Level.WARNING, "interlink to {0}: {1}", other.name(), why);
+      LOG.log(Level.WARNING, "the interlink to {0} is down: {1}", other.name(), why);
     }
     updateStatus(false, Optional.of(why));
   }

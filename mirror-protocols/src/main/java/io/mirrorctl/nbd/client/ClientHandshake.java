@@ -203,7 +203,7 @@ final class ClientHandshake {
    */
   void cut(NodeIdentity node, LostSession lost) throws IOException {
     if (!identify(node).equals(Optional.of(lost.storage()))) {
-      throw new DeviceException(IoFailure.OTHER, "the lost session belonged to another server");
+      throw new DeviceException(IoFailure.OTHER, "the previous session was with a different server");
     }
     Reply reply =
         server.ask(

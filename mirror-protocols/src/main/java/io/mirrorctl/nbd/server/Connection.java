@@ -113,10 +113,10 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
       var input = new ConnectionInputBuffer(plain, memory);
       agreed = new NbdServerHandshake(server, tls, this, plain, input).run();
     } catch (ProtocolViolation e) {
-      LOG.log(Level.WARNING, "nbd {0}: closed, {1}", peer, e.getMessage());
+      LOG.log(Level.WARNING, "nbd {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
       if (late) {
-        LOG.log(Level.WARNING, "nbd {0}: closed, the handshake took too long", peer);
+        LOG.log(Level.WARNING, "nbd {0}: connection closed because the handshake took too long", peer);
       } else if (!closed) {
         LOG.log(
             Level.DEBUG, "nbd {0}: connection lost during the handshake: {1}", peer, e.toString());

@@ -179,7 +179,7 @@ public final class NbdServer implements Closeable {
       String full =
           "there are %d connections already, and no more are served at a time"
               .formatted(server.config().connections());
-      LOG.log(Level.WARNING, "nbd {0}: refused, {1}", peer, full);
+      LOG.log(Level.WARNING, "nbd {0}: connection refused: {1}", peer, full);
       if (!refusalQuota.tryTake()) {
         socket.close();
         return;
@@ -203,7 +203,7 @@ public final class NbdServer implements Closeable {
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       LOG.log(
           Level.WARNING,
-          "nbd {0}: closed, cannot start a thread for the connection: {1}",
+          "nbd {0}: connection closed because no thread can be started for it: {1}",
           peer,
           e.toString());
       self[0].refuse();

@@ -96,7 +96,7 @@ final class ShutdownAnnouncer {
       } else if (hasElapsed(Timeouts.DISK_RELEASE, releaseStart)) {
         LOG.log(
             Level.WARNING,
-            "stopping although a node has not released the disk in time; its clients may stall briefly");
+            "the disk server is stopping, although a node has not released the disk in" + " time; that node''s clients may stall briefly");
         return;
       }
       wait(RECHECK_MILLIS);

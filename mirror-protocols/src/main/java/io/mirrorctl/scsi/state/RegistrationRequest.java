@@ -113,8 +113,7 @@ public record RegistrationRequest(
         .ifPresent(most ->
             LOG.log(
                 Level.WARNING,
-                "a LUN accepts no more registrations: it has {0}, and {1} of them"
-                    + " belong to {2}; a registered host can remove them with CLEAR",
+                "a LUN has reached its limit of {0} reservation keys, of which {1} belong to" + " {2}; a registered host can remove them with CLEAR",
                 Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));

@@ -178,7 +178,7 @@ class SessionTerminationTest {
     server = new FencedServer(directory, disk).start();
     try (NbdDevice other = connect(server.uri(), 2)) {
       assertThatThrownBy(() -> sessions(other).cut(new LostSession(new UUID(9, 9), DEVICE, 1)))
-          .hasMessageContaining("another server");
+          .hasMessageContaining("a different server");
     }
   }
 

@@ -246,7 +246,7 @@ final class ClusterOptions {
       case "fail" -> PathPolicy.FAIL;
       default ->
           throw new IllegalArgumentException(
-              "--on-path-loss takes leave or fail, not " + onPathLoss.orElseThrow());
+              "--on-path-loss must be leave or fail, not " + onPathLoss.orElseThrow());
     };
   }
 
@@ -312,7 +312,7 @@ final class ClusterOptions {
     HostAndPort address = HostAndPort.fromString(listen.get());
     if (!address.hasPort() || address.getHost().isEmpty()) {
       throw new IllegalArgumentException(
-          "--zookeeper-listen takes HOST:PORT, not %s".formatted(listen.get()));
+          "--zookeeper-listen requires HOST:PORT, not %s".formatted(listen.get()));
     }
     return options.withHost(address.getHost()).withPort(address.getPort());
   }

@@ -67,6 +67,6 @@ final class InterlinkOptions {
       return tcp;
     }
     throw new IllegalArgumentException(
-        "--interlink takes host:port that the other node can reach, not " + text);
+        "--interlink requires a host:port that the other node can reach, not " + text);
   }
 }

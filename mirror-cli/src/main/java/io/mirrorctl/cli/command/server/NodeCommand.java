@@ -283,7 +283,7 @@ public final class NodeCommand extends DiskSubcommand {
       checkArgument(!text.isBlank(), "an empty address would listen on every interface");
       return new Endpoint.Tcp(address.getHost(), address.getPort());
     } catch (IllegalArgumentException e) {
-      throw new IllegalArgumentException("--iscsi takes an address, or host:port, not " + text, e);
+      throw new IllegalArgumentException("--iscsi requires an address or host:port, not " + text, e);
     }
   }
 
@@ -291,7 +291,7 @@ public final class NodeCommand extends DiskSubcommand {
     return switch (text.toLowerCase(Locale.ROOT)) {
       case "on", "true" -> true;
       case "off", "false" -> false;
-      default -> throw new IllegalArgumentException("--auto-re-add takes on or off, not " + text);
+      default -> throw new IllegalArgumentException("--auto-re-add must be on or off, not " + text);
     };
   }
 

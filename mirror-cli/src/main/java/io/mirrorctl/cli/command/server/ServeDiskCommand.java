@@ -183,7 +183,7 @@ public final class ServeDiskCommand extends Subcommand {
       } catch (IOException e) {
         throw new CommandException(
             ExitCode.FAILED,
-            "%s cannot be copied to %s: %s; copy it, or name it with --state"
+            "the state file %s cannot be copied to %s: %s; copy it manually, or specify its location with --state"
                 .formatted(former, state, CommandFailure.of(e).text()),
             e);
       }

@@ -307,7 +307,7 @@ class TargetCommandsTest {
   void aNodeRefusesAnInvalidPortal() {
     for (String address : List.of("", " ", "unix:/tmp/x", "10.0.0.7:x", "10.0.0.7:99999")) {
       assertRefused(
-          Cli.run("node", "--name", "n1", "--iscsi", address), ExitCode.USAGE, "--iscsi takes");
+          Cli.run("node", "--name", "n1", "--iscsi", address), ExitCode.USAGE, "--iscsi requires");
     }
   }
 

@@ -28,7 +28,7 @@ class ClusterOptionsTest {
           --cluster c --zookeeper h:1 --zookeeper-root r               | path "r" does not begin with /
           --cluster c --zookeeper h:1 --zookeeper-root /zookeeper      | belongs to ZooKeeper itself
           --cluster c --embedded-zookeeper d --zookeeper-root /r       | omit --zookeeper-root
-          --cluster c --zookeeper h:1 --session-timeout soon           | --session-timeout takes a time
+          --cluster c --zookeeper h:1 --session-timeout soon           | --session-timeout requires a duration
           --cluster c --zookeeper h:1 --session-timeout 10ms           | must be 1 s to 10 min
           --cluster c --zookeeper h:1 --fence reboot                   | --fence takes exec:CMD
           --cluster c --zookeeper h:1 --arbiter exec:                  | --arbiter takes exec:CMD

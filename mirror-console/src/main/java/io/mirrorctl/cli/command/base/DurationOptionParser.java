@@ -24,7 +24,7 @@ public final class DurationOptionParser {
     Matcher time = TIME.matcher(text.toLowerCase(Locale.ROOT));
     if (!time.matches()) {
       throw new IllegalArgumentException(
-          "%s takes a time such as 30s, 5m, 2h or 500ms, not %s".formatted(option, text));
+          "%s requires a duration such as 30s, 5m, 2h or 500ms, not %s".formatted(option, text));
     }
     long number = Long.parseLong(time.group(1));
     return switch (time.group(2)) {

@@ -130,7 +130,7 @@ public final class ArrayScanner {
           .ifPresent(reason -> {
             LOG.log(
                 Level.WARNING,
-                "{0} is not in use yet; assembly will be retried: {1}",
+                "array {0} has not been started yet; assembly will be retried: {1}",
                 array.name(),
                 reason);
             missing.put(array.name(), new Missing(reason));
@@ -230,7 +230,7 @@ public final class ArrayScanner {
     if (why.isPresent()) {
       String reason = why.get();
       if (!waited.reason.equals(reason) && !waited.unwanted) {
-        LOG.log(Level.WARNING, "{0} is not in use yet: {1}", array.name(), reason);
+        LOG.log(Level.WARNING, "array {0} has not been started yet: {1}", array.name(), reason);
       }
       waited.reason = reason;
       return;

@@ -77,7 +77,7 @@ public final class RestartStateRecorder {
     } catch (TimeoutException e) {
       LOG.log(
           Level.WARNING,
-          "timed out while recording the disks of the arrays; the record may be out of date");
+          "timed out while saving the list of each array''s disks; the saved list may be" + " out of date");
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }

@@ -187,7 +187,7 @@ record OfflineArrayReconfigurer(
         arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
     if (look.isPresent()) {
       throw ArrayException.refused(
-          "its %s can change only while it is in use under one name, and it is also in use as %s; stop that first"
+          "its %s cannot change while the array is also assembled as %s; stop that one first"
               .formatted(what, look.get().name()));
     }
     String others =
@@ -216,7 +216,7 @@ record OfflineArrayReconfigurer(
     Optional<TargetRegistry.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
       throw ArrayException.refused(
-          "the array must be stopped for this change, but it is %s, which %s may be using; log out there first"
+          "the array must be stopped for this change, but it is %s, and %s may be using it; log out of the target on that host first"
               .formatted(lun.get(), String.join(", ", lun.get().initiators())));
     }
   }

@@ -229,8 +229,7 @@ public final class MemberDiskScanner {
     if (found.size() > 1) {
       LOG.log(
           Level.WARNING,
-          "{0} all have the device UUID {1}, so none of them is used; exclude the"
-              + " copies from the disks to scan",
+          "the disks {0} all have the device UUID {1}, so none of them is used; exclude" + " the copies from the disks to scan",
           String.join(", ", found),
           MdUuid.format(device));
       return Optional.empty();

@@ -430,8 +430,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           if (handover.isDue(targets.known().hasAllFailoverArrays())) {
             LOG.log(
                 Level.WARNING,
-                "node {0} has lost the array of a LUN and is handing its targets over"
-                    + " to a head that has the array assembled",
+                "node {0} can no longer access the array of a LUN, so it hands its iSCSI" + " targets over to another node",
                 name);
             break;
           }

@@ -266,7 +266,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%s cannot be stopped: it is %s, and %s may be using it; log out there, or remove the LUN with mirrorctl target unmap %s %d"
+          "%s cannot be stopped: it is %s, and %s may be using it; log out of the target on that host, or remove the LUN with mirrorctl target unmap %s %d"
               .formatted(
                   arrayName,
                   use.get(),

@@ -261,8 +261,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         if (number == 0 && card.isPresent()) {
           LOG.log(
               Level.WARNING,
-              "{0}: the disks have no room to store the reservations of initiators, so"
-                  + " the reservations are kept only on this node",
+              "{0}: the disks have no room for SCSI reservations, so they are stored only on this node",
               array.name());
         }
         return number;

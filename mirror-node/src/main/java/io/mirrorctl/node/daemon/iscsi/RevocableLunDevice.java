@@ -38,7 +38,7 @@ final class RevocableLunDevice extends MeteredDevice {
     while (inFlight().oldest().isPresent()) {
       if (env.ticker().read() - until >= 0) {
         throw ArrayException.failed(
-            "a disk of %s still has a request of an initiator in flight, which may take effect; see mirrorctl why %s"
+            "a disk of %s has not completed an initiator's request, which may still change data; see mirrorctl why %s"
                 .formatted(name(), name()));
       }
       try {

@@ -175,8 +175,7 @@ public final class DiskServer implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
-          "{0} cannot be read, so every start of the server counts as a reboot of the"
-              + " host: {1}",
+          "{0} cannot be read, so each restart of this server is treated as a host reboot: {1}",
           BOOT,
           e);
       boot = env.randomUuid().toString();

@@ -189,7 +189,7 @@ public final class AssembledArrayState {
       }
       if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
-            "%s: its data begins at sector %d, which is inside a sector of the disk (%d bytes each)"
+            "%s: the data offset, sector %d, is not aligned to the sector size of the disk (%d bytes)"
                 .formatted(candidate.disk(), own.dataOffset(), sector));
       }
       if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
@@ -198,7 +198,7 @@ public final class AssembledArrayState {
       long room = candidate.metadata().deviceSectors() - own.dataOffset();
       if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
         throw ArrayException.failed(
-            "%s ends inside a sector of %d bytes, which is the sector size of another member"
+            "the size of %s is not a multiple of %d bytes, which is the sector size of another member"
                 .formatted(candidate.disk(), unit * SectorRange.SECTOR_BYTES));
       }
       if (place.isInSync()
@@ -224,8 +224,7 @@ public final class AssembledArrayState {
     }
     if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
       throw ArrayException.failed(
-          "no in-sync member has a readable header of bitmap slot 0, so the number of"
-              + " slots is unknown; --readonly assembles the array");
+          "the number of bitmap slots is unknown, because no in-sync member has a" + " readable bitmap header; use --readonly to assemble the array without its" + " bitmap");
     }
   }
 

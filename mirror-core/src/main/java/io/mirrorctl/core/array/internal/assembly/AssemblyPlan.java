@@ -151,7 +151,7 @@ public record AssemblyPlan(
       CandidateDisk twin = byUuid.put(own.deviceUuid(), candidate);
       if (twin != null) {
         throw ArrayException.failed(
-            "%s and %s are copies of one member (device UUID %s); leave one out"
+            "%s and %s are copies of one member (device UUID %s); omit one of them"
                 .formatted(twin.disk(), candidate.disk(), MdUuid.format(own.deviceUuid())));
       }
     }
@@ -302,7 +302,7 @@ public record AssemblyPlan(
       Placed twin = holders.put(place.role(), place);
       if (twin != null) {
         throw ArrayException.failed(
-            "%s and %s both claim role %d; leave one out"
+            "%s and %s both claim role %d; omit one of them"
                 .formatted(twin.candidate().disk(), place.candidate().disk(), place.role()));
       }
     }

@@ -70,7 +70,7 @@ final class CandidateDisks {
       var _ = new CandidateDisks(devices, false, false);
     }
     if (all.candidates().isEmpty()) {
-      throw ArrayException.failed("none of its disks can be read as a member of the array")
+      throw ArrayException.failed("none of the array's disks can be read as a member")
           .after(all.notices());
     }
     if (run) {

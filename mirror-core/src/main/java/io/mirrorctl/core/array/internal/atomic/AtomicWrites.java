@@ -100,7 +100,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
     if (span > area.mostBytes()) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s: an atomic write of %d bytes is too large; at most %d are supported"
+          "%s: an atomic write of %d bytes is too large; the maximum is %d bytes"
               .formatted(name, length, area.mostBytes()));
     }
     RedoSlot place = redo.place(area, own);

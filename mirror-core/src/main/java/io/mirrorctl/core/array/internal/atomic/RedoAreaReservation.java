@@ -200,7 +200,7 @@ public final class RedoAreaReservation {
       return;
     }
     if (area.isPresent()) {
-      throw ArrayException.failed("its atomic writes have failed; stop it and assemble it again");
+      throw ArrayException.failed("atomic writes have failed on this array; stop the array and assemble it again");
     }
     if (!cluster.ordersRequests()) {
       throw ArrayException.failed(
@@ -227,7 +227,7 @@ public final class RedoAreaReservation {
     keep(true); // Even if this call fails, nodes that are unaware of the area cannot join.
     if (data.wholeBytes() != bytes) { // From this point on, the size cannot change.
       erase();
-      throw ArrayException.failed("the size of the array has changed meanwhile; try again");
+      throw ArrayException.failed("the size of the array changed during the operation; try again");
     }
   }
 

@@ -441,8 +441,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     cluster.changeChecksums(needed, () -> {});
     if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
       throw ArrayException.failed(
-          "another node has meanwhile changed the size or the checksums of the array;"
-              + " try again");
+          "another node changed the size or the checksums of the array during the" + " operation; try again");
     }
     var move =
         new ChecksumAreaRelocator(

@@ -199,7 +199,7 @@ public final class ArrayDevice implements BlockDevice {
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s: %d bytes at %d are not whole blocks of %d bytes"
+          "%s: a request of %d bytes at offset %d is not aligned to whole blocks of %d bytes"
               .formatted(name, length, offset, sizes.minimum()));
     }
   }

@@ -267,11 +267,11 @@ public final class ArrayResizer {
     members.change(now -> {
       boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
       if (now.sizeSectors() != before.sizeSectors() || !covered) {
-        throw ArrayException.failed("another node has changed the size meanwhile; try again");
+        throw ArrayException.failed("another node changed the size of the array during the operation; try again");
       }
       if (checksums.isEnabled()
           && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
-        throw ArrayException.failed("another node has changed the checksums meanwhile; try again");
+        throw ArrayException.failed("another node changed the checksum settings during the operation; try again");
       }
       redo.checkNone(); // Check again, because a redo area may have been reserved in the meantime.
       return now.withSize(sectors);

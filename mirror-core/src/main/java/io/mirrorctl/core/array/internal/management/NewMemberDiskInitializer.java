@@ -448,7 +448,7 @@ public final class NewMemberDiskInitializer {
     Member member = announced.member();
     long _ = checkRoom(member.device(), member.superblock().dataOffset());
     if (set.sizeSectors() != member.superblock().size()) {
-      throw ArrayException.failed("the size of the array has changed in the meantime; try again");
+      throw ArrayException.failed("the size of the array changed during the operation; try again");
     }
     announced.check();
     if (set.withNumber(member.devNumber()).isPresent()) {

@@ -74,7 +74,7 @@ public final class PendingMemberChange {
         set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
     if (taken) {
       throw ArrayException.failed(
-          "number %d belongs to another member on this node".formatted(number));
+          "device number %d belongs to another member on this node".formatted(number));
     }
     Member member = Member.of(candidate, watch);
     member.superblock(own.toBuilder().devNumber(number).build());

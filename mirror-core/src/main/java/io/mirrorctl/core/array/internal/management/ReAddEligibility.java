@@ -69,7 +69,7 @@ public final class ReAddEligibility {
       MemberSet without = now.minus(attached);
       if (without.withNumber(member.devNumber()).isPresent()) {
         throw ArrayException.failed(
-            "number %d was given to another disk meanwhile; try again"
+            "device number %d was assigned to another disk during the operation; try again"
                 .formatted(member.devNumber()));
       }
       if (cluster.isShared() && !isAsBefore(candidate)) {

@@ -250,7 +250,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
       // For example, memory ran out. The retry on a thread determines the result.
       LOG.log(
           Level.WARNING,
-          "{0}: cannot start a request asynchronously, retrying on a thread: {1}",
+          "{0}: cannot submit a request asynchronously, so it is retried on a worker thread: {1}",
           name(),
           e);
     }

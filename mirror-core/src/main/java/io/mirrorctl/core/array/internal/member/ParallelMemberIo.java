@@ -189,7 +189,7 @@ public final class ParallelMemberIo {
         // Memory may have run out. Do not throw, because the requests for other members would stay
         // in the batch and be sent much later.
         LOG.log(
-            Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
+            Level.WARNING, "{0}: cannot submit the request asynchronously, so a worker thread executes it: {1}", leg.member(), e);
       }
       bySteps.add(leg);
     }

@@ -42,7 +42,7 @@ public final class SpareAssigner {
       attempts.decrementAndGet();
       LOG.log(
           Level.WARNING,
-          "cannot activate a spare for a vacant role: cannot start a thread: {0}",
+          "cannot start the thread that activates a spare: {0}",
           noThread);
     }
   }

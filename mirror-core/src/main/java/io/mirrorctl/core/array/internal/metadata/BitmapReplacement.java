@@ -54,7 +54,7 @@ public final class BitmapReplacement {
       }
       if (!leg.member().badBlocks().isEmpty() && change.isOverLog(leg.member().superblock())) {
         throw ArrayException.failed(
-            "%s has bad blocks, which are logged where the bitmap would be; replace it first"
+            "%s has a bad-block log in the space that the bitmap needs; replace that disk first"
                 .formatted(leg.member()));
       }
     }

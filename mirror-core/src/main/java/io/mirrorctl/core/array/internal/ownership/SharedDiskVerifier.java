@@ -93,9 +93,7 @@ public final class SharedDiskVerifier {
         sights.put(member, poll(member));
         if (sights.get(member) == Verdict.OTHER_DISK) {
           throw ArrayException.refused(
-              ("%s is not the disk that other nodes use as this member, but perhaps a"
-                      + " copy of it: the writes of those nodes do not appear on this disk; give"
-                      + " this node the same disk that the other nodes use")
+              ("%s is not the disk that other nodes use as this member, because their writes" + " do not appear on it; it may be a copy. Give this node the same disk that the" + " other nodes use")
                   .formatted(member));
         }
       }

@@ -92,7 +92,7 @@ final class MemberChangeOutcome {
     Optional<Superblock> freshest = freshest(found).map(Superblock::settled);
     if (freshest.isEmpty()) {
       throw ArrayException.failed(
-          "no member has a readable superblock: " + String.join("; ", unread));
+          "the array has no member with a readable superblock: " + String.join("; ", unread));
     }
     for (Member member : proposed.incoming()) {
       var _ = read(new MirrorLeg(member, -1, new MemberState.Spare()), found, unread);
@@ -195,7 +195,7 @@ final class MemberChangeOutcome {
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
       throw ArrayException.failed(
-          "this node has event count %d, but the readable superblocks have only event count %d"
+          "the superblocks are older than expected: this node has event count %d, but the disks have only %d"
               .formatted(before.events(), events()));
     }
     boolean allRead =

@@ -76,7 +76,7 @@ class AssembledArrayStateTest {
 
   @Test
   void withoutAnyDiskThereIsNoArray() {
-    refused(ArrayException.Reason.FAILED, "none of its disks", () -> assemble(List.of()));
+    refused(ArrayException.Reason.FAILED, "none of the array's disks", () -> assemble(List.of()));
   }
 
   /**
@@ -293,7 +293,7 @@ class AssembledArrayStateTest {
             new SimDisk("disk1", ArrayRig.DISK_BYTES, 4096));
     createArray(BitmapKind.INTERNAL, disks);
     rewrite(disks.get(1), s -> s.dataOffset(s.build().dataOffset() - 3));
-    refused(ArrayException.Reason.FAILED, "inside a sector", () -> assemble(disks));
+    refused(ArrayException.Reason.FAILED, "not aligned to the sector size", () -> assemble(disks));
   }
 
   private static void beginToReplaceTheFirst(List<SimDisk> disks, boolean failTheSecond)

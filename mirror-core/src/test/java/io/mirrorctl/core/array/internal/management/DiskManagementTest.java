@@ -82,7 +82,7 @@ class DiskManagementTest {
           };
       assertThatThrownBy(() -> mirror.array().members().add(alias, true))
           .isInstanceOf(ArrayException.class)
-          .hasMessage("alias is in the array already, as disk1; remove that first");
+          .hasMessage("alias is in the array already, as disk1; remove that member first");
       assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.InSync.class);
     }
   }
