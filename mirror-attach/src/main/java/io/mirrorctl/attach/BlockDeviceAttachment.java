@@ -293,8 +293,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Returns a new client ID. The first half of the ID is the same for all attachments until this
-   * host reboots, because each attachment process is the successor of the previous one.
+   * Returns a new client ID. The first half of the ID stays the same until this host reboots. Attachments share that half because each attachment process takes over from the previous one.
    */
   private UUID identity() throws IOException {
     UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
@@ -356,7 +355,9 @@ public final class BlockDeviceAttachment implements Closeable {
             env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
   }
 
-  /** Detects that another program has disconnected the device, or has put swap space on it. */
+  /**
+   * Checks whether another program has disconnected the device or is using it for swap space.
+   */
   private void checkDevice(Path disk) {
     if (!lifecycleLock.tryLock()) {
       return;
@@ -475,9 +476,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Handles the disconnection of the device by another program. The device returns errors from now
-   * on, as if this process had been killed, so this process exits. Attaching the array again
-   * creates a new device.
+   * Handles the case in which another program has disconnected the device. This process exits, because a disconnected device only returns errors, just as if the process had been killed. Attaching the array again creates a new device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {
@@ -559,8 +558,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. The absence of the files signals that no data was lost. Later
-   * state changes are not written to the state file.
+   * Deletes the attachment's files. The absence of the files signals that no data was lost. After this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;

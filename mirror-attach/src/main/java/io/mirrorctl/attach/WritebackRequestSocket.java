@@ -22,10 +22,7 @@ import java.util.function.Supplier;
 /**
  * The Unix socket on which a stopping server asks an attachment to write back its cached data.
  *
- * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
- * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
- * cannot call {@code sync} itself. On a stalled array, {@code sync} cannot be interrupted and would
- * block the restart that the array needs.
+ * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second as a heartbeat, and closes the connection when the writeback has finished or stalled. The server cannot call {@code sync} itself. If the array is stalled, {@code sync} hangs uninterruptibly and would prevent the restart that ends the stall.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());

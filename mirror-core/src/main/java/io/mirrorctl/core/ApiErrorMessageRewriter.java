@@ -30,7 +30,9 @@ public final class ApiErrorMessageRewriter {
 
   private final Map<String, String> methods;
 
-  /** Creates a translation from flags to the text that replaces them. */
+  /**
+   * Creates a rewriter from a map of command-line flags to their replacement text.
+   */
   public ApiErrorMessageRewriter(Map<String, String> methods) {
     this.methods = Map.copyOf(methods);
   }

@@ -24,8 +24,7 @@ import java.util.List;
  */
 record DiskInspectionResult(List<Path> members, List<String> problems, boolean allBlank) {
   /**
-   * The number of bytes at the start of a disk that must be zero for the disk to count as blank.
-   * The range includes the bitmap of a member whose superblock was erased.
+   * The number of leading bytes that must be zero on a blank disk. If the disk is a member with an erased superblock, its bitmap lies within these leading bytes.
    */
   private static final int BLANK_BYTES = 1 << 20;
 

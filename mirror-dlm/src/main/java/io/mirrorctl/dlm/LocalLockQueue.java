@@ -22,20 +22,13 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The queue for one lock name within a process. The queue tracks the lock's local holders and its
- * waiting requests.
+ * The queue for one lock name within a process. The queue tracks the lock's local holders and its waiting requests.
  *
- * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
- * the mode of the {@link ProcessSharedClusterLock} includes the mode of every local holder. After
- * every event, {@link #advance} first downgrades the {@link ProcessSharedClusterLock} to the mode
- * that the holders need, and then submits the next request. If a grant arrives after its request
- * was withdrawn, the downgrade also releases that grant.
+ * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible with each other. Second, the mode of the {@link ProcessSharedClusterLock} includes the mode of every local holder. After every event, {@link #advance} first downgrades the {@link ProcessSharedClusterLock} to the mode that the holders need, and then submits the next request. If a grant arrives after its request was withdrawn, the downgrade also releases that grant.
  *
- * <p>A new request queues behind other processes even if this process already has a sufficient
- * mode, so that local threads cannot starve other processes.
+ * <p>A new request queues behind other processes even if this process already holds the lock in a sufficient mode. Queuing every new request keeps local threads from starving other processes.
  *
- * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs
- * application code.
+ * <p>Callers and the lock manager's event loop both synchronize on this object. No method blocks or runs application code.
  */
 final class LocalLockQueue {
   private static final Duration DEFERRAL = Duration.ofMillis(100);
@@ -62,8 +55,7 @@ final class LocalLockQueue {
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that would deadlock now, because another process is waiting for this node to lower
-   * its mode. The request is retried later.
+   * A request that was postponed to avoid a deadlock with another process. The other process is waiting for this node to downgrade its lock. The request is retried later.
    */
   private @Nullable LockRequest deferred;
 
@@ -175,8 +167,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Releases the cluster-wide lock if this name has not been used since the last call. Returns
-   * whether the queue can be discarded.
+   * Releases the cluster-wide lock if it has not been used on this node since the last call. Returns whether the queue can be discarded.
    */
   synchronized boolean retireIfIdle() {
     if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
@@ -256,7 +247,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Withdraws expired requests that would have to wait for a local holder or an earlier request.
+   * Withdraws each expired request that is blocked by a local holder or by an earlier request.
    */
   private void withdrawExpired() {
     boolean behindWaiter = false;
@@ -277,8 +268,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Returns the request to serve next, or null if there is none or the request must wait for a
-   * local holder.
+   * Returns the request to serve next. Returns null if no request is queued, or if the next request must wait for a lock holder on this node.
    */
   private @Nullable LocalLockRequest next() {
     for (LocalLockRequest request : priority) {
@@ -291,8 +281,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode
-   * includes the node's current mode, so a late grant can always be undone by a downgrade.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode is at least as strong as the node's current mode, so a downgrade can always undo a late grant.
    */
   private LockRequest translate(LocalLockRequest request) {
     return new LockRequest(
@@ -357,7 +346,9 @@ final class LocalLockQueue {
     later(DEFERRAL, () -> deferred = null);
   }
 
-  /** Admits a request, and the compatible new requests that are queued directly behind it. */
+  /**
+   * Admits a request, together with any new requests directly behind it in the queue whose modes are compatible.
+   */
   private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);
     admit(first, grant);

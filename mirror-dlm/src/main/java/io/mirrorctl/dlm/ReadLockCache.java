@@ -34,8 +34,7 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The cache uses this time to exclude ZooKeeper's
-   * latency when it measures the pause between the application's requests.
+   * Records the time of a reply from ZooKeeper. The cache measures the application's idle time from the last reply, so that ZooKeeper's latency does not count as idle time.
    */
   void replied(long nowMillis) {
     lastActivityMillis = nowMillis;

@@ -20,18 +20,11 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a
- * head must hold to admit commands. The gate ensures that this head's copy of the LUN record is
- * current whenever commands are admitted; see docs/protocols/heads.md.
+ * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a head must hold to admit commands. The gate ensures that this head's copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>If a head disappears, a change to the LUN record waits until the head's death is confirmed and
- * its slot in the array has been taken over. Because the change waits, a write from the dead head
- * cannot take effect after the change. Commands keep running while the change is waiting. After the
- * takeover, everything that the dead head's sessions held is released.
+ * <p>If a head disappears, changes to the LUN record wait until the head is confirmed dead and its array slot has been taken over. Waiting for the takeover ensures that a dead head's write cannot take effect after the LUN record has changed. Commands keep running while a change to the LUN record is waiting. The takeover is followed by the release of everything that the dead head's sessions held.
  *
- * <p>The head admits commands only if the node's lease is valid. A command may still complete after
- * the lease has expired, so the last step before a response to an initiator is to check {@link
- * ClusterLunAdmissionManager#hasLease}.
+ * <p>The head admits commands only if the node's lease is valid. A command may still complete after the lease has expired. The head therefore checks {@link ClusterLunAdmissionManager#hasLease} immediately before it responds to an initiator.
  */
 public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private static final System.Logger LOG =
@@ -80,14 +73,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Joins the heads that serve an array as a LUN.
+   * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's gate for a long time. For example, if a head dies in the
-   * middle of a change to the LUN record, it holds the gate until its death is confirmed. This
-   * method returns even if the gate is unavailable or the LUN record {@linkplain
-   * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
-   * can.
-   *
+   * <p>Another head may hold the LUN's gate lock for a long time. For example, a head that dies while changing the LUN record holds the gate until its death is confirmed. This method returns even if the gate is unavailable or the LUN record {@linkplain LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it can.
    * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
@@ -147,8 +135,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Makes one attempt to start serving, and returns false on failure. This method holds {@link
-   * #use} only briefly, because a thread that closes the gate also needs {@link #use}.
+   * Makes one attempt to start serving, and returns false on failure. This method holds the {@link #use} lock only briefly, because a thread that closes the gate needs the same lock.
    */
   private boolean tryToBegin() {
     // Wait for any change to the LUN record that began before the record was lost.
@@ -211,8 +198,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Writes the first version of the LUN record after a period in which no head served the LUN.
-   * Returns an empty result if another head uses the LUN.
+   * Writes the initial LUN record when this head starts a LUN that no head is serving. Returns an empty result if another head uses the LUN.
    */
   private Optional<LunRecord> start(long deadline) throws IOException {
     if (!lock.takeTurn(deadline)) {

@@ -30,14 +30,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * The executor of the commands that the other head forwards to this head over one connection.
  *
- * <p>This head starts a modifying command only if the initiator is certain to be still waiting for
- * it. With each command, the other head reports how long the initiator is certain to wait (the
- * validity period). The validity period is measured from a ping: it starts when this head sent the
- * latest ping that the other head had received. The other head also reports a deadline for starting
- * the command, and measures that deadline from the same ping.
+ * <p>This head starts a modifying command only if the initiator is certain to be still waiting for it. With each command, the other head reports how long the initiator is certain to wait (the validity period). Each command also carries a deadline for starting it. Each command refers to the latest ping that the other head had received from this head. The validity period and the start deadline both count from the time at which this head sent the ping.
  *
- * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
- * start together. If a command has to block, it gets its own thread.
+ * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together start together. If a command has to block, it gets its own thread.
  */
 final class ForwardedCommandExecutor {
   private static final System.Logger LOG =
@@ -48,12 +43,16 @@ final class ForwardedCommandExecutor {
   /** The direction of a command for which the other head supplies data. */
   static final int SENDS = 0;
 
-  /** The direction of a command for which the other head has a buffer for the returned data. */
+  /**
+   * The transfer direction in which the other head receives the command's data into a buffer.
+   */
   static final int RECEIVES = 1;
 
   private static final int MAX_COMMANDS = 128;
 
-  /** The maximum number of sessions. No head has enough memory for this many. */
+  /**
+   * The maximum number of sessions. In practice, a head runs out of memory before it reaches this limit.
+   */
   private static final int MAX_SESSIONS = 64 << 10;
 
   /** The maximum number of memory pages for command data, which amounts to 64 MiB. */
@@ -172,8 +171,7 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on a command that was forwarded to it as the owner of a range (a visit).
-     * The value is null if the command is not a visit.
+     * This head's decision on whether to serve a visit. A visit is a command that another head forwarded because it expects this head to own the command's range. The value is null for any other kind of command.
      */
     private volatile @Nullable Visit visit;
 
@@ -257,7 +255,9 @@ final class ForwardedCommandExecutor {
           : Math.ceilDiv(there.length(), AlignedBuffers.ALIGNMENT);
     }
 
-    /** Fetches the data of the command, if the other head has any. Does not block. */
+    /**
+     * Fetches the command's data, if any, from the other head. Does not block.
+     */
     void fetch() {
       if (!sends) {
         link.begin(this::start);

@@ -31,7 +31,9 @@ final class LunAdmissionWatchdog {
 
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
-  /** The idle time after which this head no longer counts as waiting for the gate. */
+  /**
+   * The longest pause between two waits for the gate lock that still counts as one continuous wait.
+   */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final ClusterLunAdmissionManager gates;
@@ -68,8 +70,7 @@ final class LunAdmissionWatchdog {
   }
 
   /**
-   * Ejects the heads that hold the lock in a mode that conflicts with the requested mode, unless
-   * the cluster is not stable.
+   * Ejects the heads whose lock mode conflicts with the requested mode. This method ejects heads only if the cluster is stable.
    */
   void eject(String resource, LockMode wanted) throws IOException {
     if (changed || !isClusterStable()) {

@@ -19,9 +19,7 @@ final class DataOut {
   private long end;
 
   /**
-   * Whether the last PDU of the current sequence has arrived. This field is written after the other
-   * fields and read before them. That order keeps a premature PDU from being mistaken for part of
-   * the next sequence.
+   * Whether the last PDU of the current sequence has arrived. This field is written after the other fields and read before them. The order of field accesses ensures that a PDU that arrives too early is not mistaken for part of the next sequence.
    */
   private volatile boolean over;
 
@@ -38,7 +36,9 @@ final class DataOut {
     return data;
   }
 
-  /** Returns the state for a command whose data arrives only on request. */
+  /**
+   * Returns the Data-Out state for a command that has no unsolicited data.
+   */
   static DataOut solicitedOnly() {
     return new DataOut();
   }

@@ -34,7 +34,9 @@ final class InitiatorRequestReader {
    */
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
-  /** ABORTED COMMAND, protocol service CRC error. This sense is also reported for lost data. */
+  /**
+   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target also reports a CRC error when data from the initiator is lost.
+   */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
 
   private static final int CLOSE_SESSION = 0;
@@ -52,8 +54,7 @@ final class InitiatorRequestReader {
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
 
   /**
-   * Tasks that are ready to execute, such as writes that were waiting for a ping response and have
-   * received it.
+   * The tasks that are ready to execute. For example, a write that waits for a ping response is added when the response arrives.
    */
   private final ArrayDeque<IscsiTask> readyTasks = new ArrayDeque<>();
 

@@ -77,9 +77,7 @@ final class IscsiConnection
   private ResourceUsageLimiter quota;
 
   /**
-   * Creates a connection. The caller must already have counted it against the quota of logins in
-   * progress.
-   *
+   * Creates a connection. The caller must already have counted the new connection against the quota of logins in progress.
    * @param peer a human-readable description of the remote end
    * @param from the initiator's address
    * @param reached the local end of the connection
@@ -195,9 +193,7 @@ final class IscsiConnection
   }
 
   /**
-   * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. The wait also ends if a check shows that this connection was still open when the {@code
-   * later} connection arrived.
+   * Waits for this connection to release all its resources. The wait ends early if the deadline passes. The wait also ends if this connection turns out to have been open when the newer connection ({@code later}) arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {

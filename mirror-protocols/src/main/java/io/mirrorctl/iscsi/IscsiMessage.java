@@ -66,8 +66,7 @@ sealed interface IscsiMessage
   record Part(IscsiTask task, CountDownLatch gone) implements Notice {}
 
   /**
-   * A report that data of a command was corrupted in transit. The command gets a separate response.
-   *
+   * A report that a command's data was corrupted in transit. The command gets a separate response.
    * @param header the header of the PDU that carried the data
    */
   record Damage(ByteBuffer header) implements Notice {}

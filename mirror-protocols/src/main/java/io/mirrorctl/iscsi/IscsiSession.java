@@ -38,7 +38,9 @@ final class IscsiSession
 
   private static final long DATA_CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** The maximum number of queued notices. Each command needs at most two at a time. */
+  /**
+   * The maximum number of queued notices. Each command has at most two notices queued at a time.
+   */
   private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
   /**
@@ -82,8 +84,7 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout that ends a discovery session, so that other initiators can use the discovery
-   * quota; null in a normal session.
+   * The timeout that ends a discovery session, or null in a normal session. The timeout frees the discovery quota for other initiators.
    */
   private final @Nullable MessageTransferTimeout discoveryTimeout;
 
@@ -518,8 +519,7 @@ final class IscsiSession
   }
 
   /**
-   * Aborts all commands and frees the I_T nexus. Other initiators can therefore use the nexus's
-   * resources by the time the logout response is sent.
+   * Aborts all commands and frees the I_T nexus. The resources of the nexus thus become available to other initiators before the logout response is sent.
    */
   private void leave() throws InterruptedException {
     if (abortAll() && nexus != null) {

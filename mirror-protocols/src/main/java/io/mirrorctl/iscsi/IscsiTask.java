@@ -22,12 +22,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A SCSI command of an initiator, from its arrival to its response.
  *
- * <p>A large command transfers its data in pieces, using a single buffer. During the command's
- * {@linkplain #execute execution}, its thread waits for the initiator to send or receive each
- * piece.
+ * <p>A large command transfers its data in pieces, using a single buffer. The thread that runs {@linkplain #execute execute} waits for the initiator to send or receive each piece.
  *
- * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
- * concurrently.
+ * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called concurrently.
  */
 final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
@@ -100,8 +97,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiResult part;
 
   /**
-   * The part of the command that remains to be executed. It follows the piece whose result is in
-   * {@code part}.
+   * The part of the command that remains to be executed. The result of the preceding piece of the command is stored in {@code part}.
    */
   private @Nullable ScsiCommand next;
 
@@ -176,7 +172,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return command.modifies();
   }
 
-  /** Returns whether the command has waited so long that it must no longer start. */
+  /**
+   * Returns whether the command has waited too long to be allowed to start.
+   */
   boolean isExpired() {
     return mayWaitFor() <= 0;
   }
@@ -248,8 +246,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns whether the initiator is sending a data sequence that began recently, less than one
-   * period of the liveness lease ago.
+   * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is recent if it is younger than {@code InitiatorLivenessLease.LENGTH}.
    */
   boolean isArriving() {
     DataOut sequences = dataOut;

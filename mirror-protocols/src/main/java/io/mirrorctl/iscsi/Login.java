@@ -67,8 +67,7 @@ final class Login {
   private final OperationalKeys operational = new OperationalKeys();
 
   /**
-   * The keys that were received in this login stage, plus the keys that identify the session. The
-   * keys of this stage are kept to detect duplicates.
+   * The keys that were received in this login stage, plus the keys that identify the session. The login remembers the keys of the current stage so that it can detect duplicates.
    */
   private final Map<String, String> given = new HashMap<>();
 

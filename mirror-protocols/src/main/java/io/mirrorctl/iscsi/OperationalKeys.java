@@ -77,8 +77,7 @@ final class OperationalKeys {
   }
 
   /**
-   * Returns the response to a key that arrives before the operational stage. A known key is
-   * rejected and may be offered again later.
+   * Returns the response to a key that arrives before the operational stage of the login. A known key gets the response {@code Reject}, but the initiator may offer the key again later.
    */
   static String early(String key, String value) {
     String answer = new OperationalKeys().answer(key, value);

@@ -31,7 +31,9 @@ final class SessionMemoryBudget {
   @GuardedBy("this")
   private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
 
-  /** Whether the first waiting task has a request queued in the budget. */
+  /**
+   * Whether the first waiting task has already queued its request for memory.
+   */
   @GuardedBy("this")
   private boolean inTurn;
 

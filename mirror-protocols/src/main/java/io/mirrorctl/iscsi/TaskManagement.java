@@ -120,8 +120,7 @@ final class TaskManagement implements IscsiMessage {
   }
 
   /**
-   * Waits until no aborted command can have any further effect, so that the initiator can reuse the
-   * tags.
+   * Waits until the aborted commands can no longer take effect, so that the initiator can reuse their task tags.
    */
   void run(IscsiSession session) throws InterruptedException {
     if (ending == null) {

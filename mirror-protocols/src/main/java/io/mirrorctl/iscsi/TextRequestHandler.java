@@ -50,8 +50,7 @@ final class TextRequestHandler {
   }
 
   /**
-   * Returns the maximum number of data bytes that the initiator accepts in one PDU, starting with
-   * the current response.
+   * Returns the maximum number of data bytes that the initiator accepts in one PDU. The limit already applies to the current response.
    */
   int segmentToInitiator() {
     return segmentToInitiator;

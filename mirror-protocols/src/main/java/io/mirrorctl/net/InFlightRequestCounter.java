@@ -22,7 +22,9 @@ final class InFlightRequestCounter {
    */
   private final AtomicInteger executing = new AtomicInteger();
 
-  /** Requests in flight that arrived before the connection began draining. */
+  /**
+   * The number of in-flight requests that arrived before the connection began draining.
+   */
   private final AtomicInteger due = new AtomicInteger();
 
   /** The lock that threads use to wait until the request counts fall or the connection ends. */

@@ -100,8 +100,7 @@ public final class InheritedSocket {
   }
 
   /**
-   * Closes a socket and keeps the standard streams open. The JDK would otherwise close the standard
-   * streams together with the inherited socket.
+   * Closes a socket and keeps the standard streams open. When the JDK closes an inherited socket, it normally closes the standard streams too.
    */
   static void close(ServerSocketChannel socket) throws IOException {
     if (SOCKET.equals(Optional.of(socket)) && socket.isOpen()) {

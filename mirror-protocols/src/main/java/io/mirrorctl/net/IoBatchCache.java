@@ -6,8 +6,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A cache that holds one empty I/O batch for reuse by any thread. If a thread blocks during the
- * submission of a batch, the thread keeps that batch to itself.
+ * A cache that holds one empty I/O batch for reuse by any thread. A thread that blocks while submitting a batch does not share the batch with other threads.
  *
  * <p>Threading: thread-safe.
  */

@@ -4,9 +4,7 @@ import com.google.common.base.Ticker;
 import java.time.Duration;
 
 /**
- * A timer that limits how long a peer may take to send or receive one message. The limit is a base
- * timeout, plus the same timeout again for every 8 MiB. Without the limit, a peer could transfer
- * one byte occasionally and so tie up the server's memory for a long time.
+ * A timer that limits how long a peer may take to send or receive one message. The time limit starts at the base timeout, and grows by one base timeout for every 8 MiB of data. Without the limit, a peer could tie up the server's memory for a long time by transferring a message very slowly.
  *
  * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
  */

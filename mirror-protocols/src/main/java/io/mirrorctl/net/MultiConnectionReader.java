@@ -42,8 +42,7 @@ public final class MultiConnectionReader
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /**
-   * The maximum number of busy connections per processor for which one thread per connection is
-   * faster than the shared reader.
+   * The number of busy connections per processor above which the shared reader is used. Up to this number, one thread per connection is faster.
    */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
@@ -59,8 +58,7 @@ public final class MultiConnectionReader
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
-   * The interval between attempts to help threads that a disk has blocked. In each attempt, another
-   * thread delivers the I/O completions of the blocked threads.
+   * How often the reader helps threads that are blocked on a disk. To help a blocked thread, another thread delivers its I/O completions.
    */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
@@ -90,8 +88,7 @@ public final class MultiConnectionReader
     /** A thread of the shared reader is reading. */
     READING,
     /**
-     * A thread of the shared reader is reading, and the connection's own thread takes over
-     * afterwards.
+     * A thread of the shared reader is reading from the connection. When the read ends, the connection's dedicated thread takes over.
      */
     RECALLED
   }
@@ -104,9 +101,7 @@ public final class MultiConnectionReader
   private final IoBatchCache batches = new IoBatchCache();
 
   /**
-   * A submitted batch that still has undelivered I/O completions. The next thread that reads
-   * requests delivers the completions. If no thread continues reading, the thread that stored the
-   * batch in this field delivers the completions.
+   * A submitted batch that still has undelivered I/O completions. The next thread that reads requests delivers the batch's remaining completions. If no other thread takes over reading, the thread that set this field delivers the completions itself.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -166,7 +161,9 @@ public final class MultiConnectionReader
     watch.add(this);
   }
 
-  /** Returns the number of busy connections at which a shared reader is faster on this host. */
+  /**
+   * Returns how many connections must be busy before one shared reader thread is faster on this host than a thread per connection.
+   */
   public static int defaultThreshold() {
     return 1 + DEDICATED_CONNECTIONS_PER_CPU * PROCESSORS;
   }
@@ -216,8 +213,7 @@ public final class MultiConnectionReader
     private volatile @Nullable SelectionKey key;
 
     /**
-     * The interval in which the {@link BusyConnectionCounter} last counted this connection. Used by
-     * the reading thread.
+     * The last counting interval in which the {@link BusyConnectionCounter} counted this connection as busy. Only the reading thread uses this field.
      */
     private int counted;
 
@@ -237,8 +233,7 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Returns whether few connections are busy. "Few" means that the host has two processors for
-     * each busy connection: one for the server's thread and one for the client.
+     * Returns whether the host has at least two processors for each busy connection. A busy connection needs one processor for the server's thread and one for the client.
      */
     boolean isOneOfFew() {
       return 2 * busy.size() <= PROCESSORS;
@@ -266,7 +261,9 @@ public final class MultiConnectionReader
       }
     }
 
-    /** Returns the connection to its own thread, if the shared reader is serving it. */
+    /**
+     * Hands the connection back to its own thread, if the shared reader is serving the connection.
+     */
     void recall() {
       State before =
           state.getAndUpdate(now ->
@@ -335,8 +332,7 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Collects the next batch of requests. As long as earlier I/O is outstanding, this method polls
-   * alternately for I/O completions and for new requests.
+   * Collects the next batch of requests. While earlier I/O is still in flight, this method alternates between polling for completions and polling for new requests.
    */
   @Override
   public @Nullable Batch next() {

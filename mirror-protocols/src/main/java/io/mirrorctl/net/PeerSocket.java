@@ -35,9 +35,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. If a connection fails silently,
-   * the client needs more than this time to reconnect, because the client first waits for a reply
-   * or a timeout.
+   * How long a remote peer may be silent and still count as alive. After a silent connection failure, a client takes longer than this limit to reconnect, because it first waits for a reply or a timeout.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -61,14 +59,12 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * The interval, in reads, at which the reader tries to read without waiting first, even if {@link
-   * #setWaitBeforeRead} is enabled.
+   * The number of reads between two attempts to read without waiting. The reader makes these attempts even if {@link #setWaitBeforeRead} is enabled.
    */
   private static final int TRY_EVERY = 8;
 
   /**
-   * The duration below which a wait counts as immediate, meaning that data was already available. A
-   * thread that really sleeps takes longer to wake.
+   * The duration below which a wait counts as immediate, meaning that data was already available. A thread that actually goes to sleep needs more than this duration to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -158,9 +154,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reader first waits for the socket to become readable when the reader expects
-   * the socket to be empty. If the socket is indeed empty, waiting first saves a system call. The
-   * reader still occasionally tries a read without waiting.
+   * Sets whether to wait for data before reading from a socket that is probably empty. If the socket is empty, waiting before the read saves a system call. Even with waiting enabled, the reader occasionally tries an immediate read.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
@@ -204,11 +198,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer's side of the connection was certainly still open at the given time.
-   * The connection is known to have been open in either of two cases: a later read found neither
-   * data nor the end of the stream, or a later read emptied the socket and the following read found
-   * more data.
-   *
+   * Returns whether the peer's side of the connection was certainly still open at the given time. A later read proves that the connection was open if the read finds neither data nor the end of the stream. The connection was also open if a later read emptied the socket and more data arrived afterwards.
    * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
@@ -264,7 +254,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     return count;
   }
 
-  /** Reads the available data. Returns 0 if there is none, or -1 at the end of the stream. */
+  /**
+   * Reads the available data. Returns 0 if no data is available, or -1 at the end of the stream.
+   */
   public int readNow(ByteBuffer into) throws IOException {
     int room = into.remaining();
     long began = ticker.read();
@@ -417,7 +409,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     private int pause;
     private int left;
 
-    /** Returns whether to poll for the next read. */
+    /**
+     * Returns whether the next read should busy-poll the socket.
+     */
     boolean isWorthwhile() {
       if (left > 0) {
         left--;

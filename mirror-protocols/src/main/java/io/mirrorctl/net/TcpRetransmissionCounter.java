@@ -11,9 +11,7 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * A utility that reads how many times the kernel has retransmitted the same TCP data without an
- * acknowledgement. Keepalive does not probe a peer that has unacknowledged data, and the kernel by
- * default keeps retransmitting for about 15 minutes.
+ * A utility that reads the kernel's retransmission count for the unacknowledged data of a TCP connection. TCP keepalive does not probe the peer while sent data is unacknowledged. By default, the kernel keeps retransmitting unacknowledged data for about 15 minutes.
  */
 public final class TcpRetransmissionCounter {
   private static final List<Path> TABLES =

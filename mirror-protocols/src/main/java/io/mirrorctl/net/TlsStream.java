@@ -30,8 +30,7 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. If the buffer was not filled, the TLS
-   * layer cannot be holding the rest of a record.
+   * Whether the last read filled its destination buffer. The TLS layer can hold leftover data from a record only if the buffer was filled.
    */
   private boolean wasFull;
 
@@ -101,9 +100,7 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   /**
-   * Enlarges the buffers to fit the given number of bytes. One {@link #writeNow} call can then send
-   * that many bytes, and one read can receive that many. This method must be called immediately
-   * after the handshake.
+   * Enlarges the buffers to fit the given number of bytes. Afterwards, a single read or {@link #writeNow} call can transfer up to {@code bytes} bytes. This method must be called immediately after the handshake.
    */
   public void enlargeBuffers(int bytes) {
     records.enlargeBuffers(bytes + SPARE_BYTES);

@@ -236,8 +236,7 @@ final class ExtendedCopy {
    */
   private static final class CopyUnits {
     /**
-     * The COPY ABORTED sense for a source or destination unit that has refused or failed the read
-     * or write.
+     * The COPY ABORTED sense data that is reported when the source or destination unit refuses or fails a request.
      */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 

@@ -63,18 +63,14 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command was forwarded because the receiving head presumably owns the
-     * command's {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. The code calls this kind
-     * of forwarded command a visit. The command's result is null if the receiving head does not own
-     * the ranges, or if the command does not succeed.
+     * Returns whether the command is a visit. A visit is a command that is forwarded to the presumed owner of its {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The result of a visit is null if the receiving head does not own the ranges, or if the command does not succeed.
      */
     default boolean isVisit() {
       return false;
     }
 
     /**
-     * Reports that the receiving head has executed this forwarded command, and that this head
-     * should acquire the range instead of forwarding further commands.
+     * Reports that this head should now acquire the lock on the command's range instead of forwarding more commands. The other head has already executed this forwarded command.
      */
     default void takeNext() {}
 
@@ -85,8 +81,7 @@ public interface LunMasterCommandForwarder {
     void onCapacityReported(long blocks);
 
     /**
-     * Reports the result of a command that was started without blocking. The result is as for
-     * {@link LunMasterCommandForwarder#execute}. Called once, on a thread that must not be blocked.
+     * Reports the result of a command that was started asynchronously. The result is as for {@link LunMasterCommandForwarder#execute}. This method is called once and must not block.
      */
     void ended(@Nullable ScsiResult result);
 
@@ -120,9 +115,7 @@ public interface LunMasterCommandForwarder {
   void ended(NexusSession session);
 
   /**
-   * Signals that contact with the master was lost, so that the outcome of a forwarded command is
-   * unknown. If the forwarded command has not started yet, it never will. If the command has
-   * already locked its range at the master, newer commands wait for the command to finish.
+   * Signals that contact with the master was lost, so that the outcome of a forwarded command is unknown. If the forwarded command has not started yet, it never will. If the forwarded command has already locked its range at the master, newer commands wait until it finishes.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -37,8 +37,7 @@ final class LunNexusState {
   private final LostWriteReporter lost;
 
   /**
-   * The number of write-loss events that the initiator certainly knows about. An initiator has
-   * certainly received a loss notification if it sends another flush afterwards.
+   * The number of write-loss events that the initiator certainly knows about. A loss notification counts as received once the initiator sends another flush.
    */
   private volatile long known;
 
@@ -153,7 +152,9 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /** The number of write-loss events that the device had before the unit was created. */
+    /**
+     * The number of times that the device had already lost writes when the unit was created.
+     */
     private final long first;
 
     /** The departed initiators, with the most recent departure last. */
@@ -166,8 +167,7 @@ final class LunNexusState {
     }
 
     /**
-     * Records that a nexus has ended. Also records the number of write-loss events that the nexus's
-     * initiator certainly knows about.
+     * Records that a nexus has ended. This method also records how many write-loss events the initiator is known to have been notified of.
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
@@ -177,11 +177,8 @@ final class LunNexusState {
     }
 
     /**
-     * Returns the number of write-loss events that a new nexus can skip, because its initiator does
-     * not need to hear about them.
-     *
-     * @param hasWritten whether the initiator may have written to the unit through this head, even
-     *     if this tracker has no entry for the initiator
+     * Returns how many write-loss events need not be reported to the initiator of a new nexus.
+     * @param hasWritten whether the initiator may have written to the unit through this head, even if this tracker has no entry for the initiator
      */
     long reportedTo(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();

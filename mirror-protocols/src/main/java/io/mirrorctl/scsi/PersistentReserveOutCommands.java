@@ -119,8 +119,7 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. If two sessions
-   * have the same ports, the earlier session has ended, even if its end has not been reported yet.
+   * Returns whether two sessions connect the same initiator port and target port. A new session between the same ports implies that the earlier session has ended, even if no one has reported that yet.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

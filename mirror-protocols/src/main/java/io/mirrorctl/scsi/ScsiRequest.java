@@ -108,8 +108,7 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /**
-   * Reads the list of blocks from the command's data. Applies only to commands whose CDB does not
-   * specify the blocks.
+   * Reads the list of blocks from the command's data. This method applies only to commands that list their blocks in the data instead of the CDB.
    */
   void readList(@Nullable ByteBuffer given) {
     if (opcode.lists()) {
@@ -156,8 +155,7 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /**
-   * Returns the unit's size in blocks, as read by the last call to {@link #checkRange}. Returns 0
-   * if that call could not determine the size.
+   * Returns the unit's size in blocks, as read by the last call to {@link #checkRange}. Returns 0 if {@code checkRange} could not determine the size.
    */
   long unitBlocks() {
     return unitBlocks;

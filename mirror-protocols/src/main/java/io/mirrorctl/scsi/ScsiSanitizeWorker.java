@@ -188,8 +188,7 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Wipes the next group of blocks, and stops no later than the end of the current pass over the
-   * unit. Returns the total number of blocks processed so far.
+   * Wipes the next group of blocks. One call never continues past the end of the current pass over the unit. Returns the total number of blocks processed so far.
    */
   private long wipe(SanitizeState now)
       throws IOException, InterruptedException, ScsiStatusException {

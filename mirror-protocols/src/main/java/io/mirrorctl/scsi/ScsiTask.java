@@ -134,7 +134,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command is refused only because it transfers too much data for one piece.
+   * Returns whether the command is valid except that its transfer is too large to execute in one piece.
    */
   boolean isLong() {
     return isLong;
@@ -244,8 +244,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Unlocks the LUN record and locks it again, so that pending record changes and aborts can
-   * proceed. A record change or an abort may cause the command to be refused.
+   * Unlocks the LUN record and locks it again, so that pending record changes and aborts can proceed. The command may be refused if the record has changed or an abort has arrived in the meantime.
    */
   void enterAgain() throws ScsiStatusException {
     leave();
@@ -258,8 +257,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether a reset or a preemption may have overtaken the command while it was being
-   * forwarded from the other head.
+   * Returns whether a reset or a preemption may have occurred while the other head was forwarding the command.
    */
   private boolean isStale(LunRecord record) {
     return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
@@ -355,8 +353,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * The exception for a command that is too late to execute. It is thrown if the caller has stopped
-   * waiting for the command, or may have stopped waiting.
+   * The exception for a command that has waited too long to be executed. This exception is thrown if the caller has stopped waiting for the command, or may have stopped.
    */
   static final class TooLate extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
@@ -385,7 +382,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns the locked block range of the split write that contains this task; see {@link #piece}.
+   * Returns the block range that is locked for a split write, if this task is a piece of one; see {@link #piece}.
    */
   SplitWriteRangeLock.@Nullable Range place() {
     return place;
@@ -420,8 +417,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the unit. The command calls this method after its
-   * last wait.
+   * Returns whether the command may still modify the unit. A command calls this method once it has nothing left to wait for.
    */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();
@@ -435,8 +431,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Deactivates the task so that it can be started again. Returns false if it has been aborted
-   * meanwhile.
+   * Deactivates the task so that it can be started again. Returns false if the task has been aborted.
    */
   boolean pause() {
     leaveUnit();
@@ -444,8 +439,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Pauses the task. Returns null if the task can be executed again, or the abort result if the
-   * task was aborted.
+   * Pauses the task. Returns null if the task can be executed again. If the task was aborted, returns the result that reports the abort.
    */
   @Nullable ScsiResult pausedOrAborted() {
     return pause() ? null : aborted();

@@ -41,9 +41,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private final Opcode opcode;
 
   /**
-   * Whether the other head forwarded the command because this head owns the command's block ranges.
-   * If this head cannot execute the forwarded command immediately, the other head executes the
-   * command itself.
+   * Whether the other head forwarded the command because this head owns the command's block ranges. If this head cannot execute a forwarded command immediately, the head that forwarded the command executes it instead.
    */
   private boolean isVisit;
 
@@ -196,16 +194,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. A
-   * command from such a head could deadlock if it waited for a long (multi-piece) write. The
-   * deadlock would be the following cycle:
-   *
-   * <ol>
-   *   <li>The command waits for a long write on this head.
-   *   <li>This head's long write waits for a write that was forwarded to the other head.
-   *   <li>The forwarded write waits for a long write on the other head.
-   *   <li>The other head's long write waits for the command.
-   * </ol>
+   * Returns whether the command comes from a head that may be executing writes for this head. If the other head executes writes for this head, its commands could deadlock by waiting for a long (multi-piece) write. The deadlock would be the following cycle: <ol> <li>The command waits for a long write on this head. <li>This head's long write waits for a write that was forwarded to the other head. <li>The forwarded write waits for a long write on the other head. <li>The other head's long write waits for the command. </ol>
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -221,8 +210,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Runs the command. Returns null if the caller must be consulted again before the command
-   * continues.
+   * Runs the command. Returns null if the command can continue only after a new check that its client is still alive.
    */
   private @Nullable ScsiResult run() {
     try {

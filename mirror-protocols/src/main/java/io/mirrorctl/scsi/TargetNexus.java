@@ -35,8 +35,7 @@ final class TargetNexus implements Nexus {
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session of another head that has already written through this head. The session's writes
-     * used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
+     * A session that belongs to another head and has already written through this head. The session's writes used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
      */
     KNOWN_GUEST
   }

@@ -46,14 +46,15 @@ final class TargetPortGroupCommands {
   private static final int EXTENDED = 1;
 
   /**
-   * The implicit transition time in seconds. Initiators need not wait longer than this for a new
-   * master.
+   * The implicit transition time in seconds. This is the longest time that initiators need to wait for a new master head.
    */
   private static final int TRANSITION_TIME = 60;
 
   private static final int PREFERRED = 0x80;
 
-  /** All access states except logical block dependent and offline. */
+  /**
+   * The mask of the supported ALUA states, which are all states except "logical block dependent" and "offline".
+   */
   private static final int SUPPORTED_STATES = 0x8f;
 
   private static final int LENGTH_AT = 6;
@@ -133,7 +134,9 @@ final class TargetPortGroupCommands {
         .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
   }
 
-  /** Returns the LUN record with a master that gives every port group its requested state. */
+  /**
+   * Chooses a master so that every port group gets its requested state, and returns the updated LUN record.
+   */
   private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
       throws ScsiStatusException {
     PortGroups groups = task.unit().groups();
@@ -155,9 +158,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether all port groups for which the initiator requests the optimized state are
-   * already active. The distinction matters because a host suspends all I/O to the disk until SET
-   * TARGET PORT GROUPS has completed.
+   * Returns whether every port group that the initiator wants optimized is already active. This check matters because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()
@@ -166,9 +167,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns the port groups that could become master, in order of preference. The group for which
-   * the initiator requests the optimized state comes first. The groups that are currently optimized
-   * follow.
+   * Returns the port groups that could become master, in order of preference. If the initiator has asked to make a group optimized, that group comes first. The groups that are currently optimized come next.
    */
   private static List<PortGroup> candidates(List<PortGroup> groups, List<RequestedState> wanted) {
     return groups.stream()

@@ -10,11 +10,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The commands that one nexus has sent to one unit. Aborting all of the nexus's commands starts a
- * new set.
+ * The commands that one I_T nexus has sent to one logical unit. When all of these commands are aborted, the nexus starts a new task set.
  *
- * <p>Threading: safe to call from any thread. A command costs two counter updates; only an aborting
- * thread waits.
+ * <p>Threading: safe to call from any thread. Tracking a command takes only two counter updates. A thread waits only when it aborts the set.
  */
 final class TaskSet {
   /**
@@ -43,7 +41,9 @@ final class TaskSet {
     return end;
   }
 
-  /** Registers a command that is about to run. Returns false if it may no longer run. */
+  /**
+   * Registers a command that is about to run. Returns false if the command has been aborted and must not run.
+   */
   boolean enter() {
     running.incrementAndGet();
     if (isAborted()) {

@@ -39,8 +39,7 @@ final class VitalProductDataPages {
   private static final int PORT_BYTES = 256;
 
   /**
-   * The number of bytes after the header, for the pages whose length the standards fix at this
-   * value.
+   * The standard length of certain fixed-size pages in bytes, excluding the header.
    */
   private static final int LONG_PAGE = 0x3c;
 

@@ -15,10 +15,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * Flushes the array on request, and also in the background when the request log is half full.
  *
- * <p>If a node may have lost writes, the node fails one flush and lets the next flush succeed.
- * Because a node reports lost writes only once, this class keeps at most one flush in flight. This
- * class also replays the unflushed writes after every failed flush. A flush is retried, and is
- * reported as failed only when the number of failed attempts exceeds the number of nodes.
+ * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds. Because a node reports lost writes only once, this class keeps at most one flush in flight. This class also replays the unflushed writes after every failed flush. A failed flush is retried until it has failed more times than there are nodes. The failure is reported only after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);

@@ -68,8 +68,7 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. If the write was queued for replay,
-   * the array may have been missing the write's data.
+   * Whether this acknowledged write has been queued for replay. A replay means that the array may have lacked the data of this write.
    */
   boolean replayed;
 
@@ -87,8 +86,7 @@ final class KernelRequest {
   long generation;
 
   /**
-   * Whether this read has already failed once. After a failure, the read requests only the ranges
-   * that the request log cannot supply.
+   * Whether this read has already failed once. A retried read fetches only the ranges whose data is not in the request log.
    */
   boolean gapsOnly;
 

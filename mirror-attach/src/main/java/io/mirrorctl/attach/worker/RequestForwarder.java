@@ -19,14 +19,9 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The I/O path of an attached device. This class forwards the kernel's requests to the current node
- * and handles failed requests.
+ * The I/O path of an attached device. This class forwards the kernel's requests to the current node and handles failed requests.
  *
- * <p>Requests wait as long as there is no connection. All unflushed writes, discards and zeroing
- * requests are replayed on each new connection. The replay is safe because a node checks two
- * conditions before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The
- * client's earlier connections must have no requests in flight, and no other client may have
- * written in the meantime.
+ * <p>Requests wait until a connection is available. All unflushed writes, discards and zeroing requests are replayed on each new connection. Replaying is safe because of the checks that a node makes before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The node checks that the client's earlier connections have no requests in flight. The node also checks that no other client has written in the meantime.
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -45,14 +40,12 @@ final class RequestForwarder {
   private static final long RETRY_MILLIS = 500;
 
   /**
-   * How long to keep retrying a failing request. The limit applies when the array refuses a
-   * replayed write, and when a request stalls every connection.
+   * How long to keep retrying a failing request. This limit applies to a replayed write that the array refuses. The limit also applies to a request that stalls each connection on which it is sent.
    */
   private static final long GIVE_UP_MILLIS = 60_000;
 
   /**
-   * The minimum time in flight after which a request is suspected of having caused a connection
-   * loss.
+   * The time after which a request in flight counts as stalled. If the connection is lost, a stalled request is suspected of being the cause.
    */
   private static final long STALL_MILLIS = 5_000;
 
@@ -345,9 +338,7 @@ final class RequestForwarder {
   }
 
   /**
-   * Records that a connection was lost with this request in flight. Returns whether the request
-   * itself appears to cause the connection losses. For example, a request for a bad sector can
-   * cause connection losses.
+   * Records that a connection was lost with this request in flight. Returns whether this request appears to be the reason why connections keep failing. For example, a request for a bad sector can repeatedly cause the connection to fail.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;

@@ -19,15 +19,11 @@ import org.jspecify.annotations.Nullable;
 /**
  * The shared memory that holds every unanswered request and every unflushed write of a device.
  *
- * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
- * request directly into the shared memory, so a request is never lost when the worker dies. A
- * single memory store changes the state of a slot. The store that changes the state is ordered
- * after all stores on which the new state depends.
+ * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each request directly into the shared memory, so a request is never lost when the worker dies. The state of a slot changes with a single write to memory. A slot's new state becomes visible only after all the memory writes that it depends on.
  *
- * <p>The last slots and pages are a reserve that never holds acknowledged writes. The reserve keeps
- * the device working even if the array refuses writes and those writes fill the rest of the log.
+ * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The reserve keeps the device working even if the rest of the log is full of writes that the array has refused.
  *
- * <p>Threading: one thread of one process at a time.
+ * <p>Threading: only one thread, in one process, may use the log at a time.
  */
 @SuppressWarnings("EnumOrdinal") // RequestLogTest pins the stored values.
 public final class RequestLog {

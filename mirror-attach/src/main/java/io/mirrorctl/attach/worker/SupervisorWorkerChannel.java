@@ -30,7 +30,9 @@ public final class SupervisorWorkerChannel implements Closeable {
     STOP,
     /** The worker must flush the array and release it. */
     DETACH,
-    /** The worker can take over. The text lists the files that it needs, one per line. */
+    /**
+     * Reports that the worker can take over. The message text lists the files that the worker needs, one per line.
+     */
     READY,
     /** The worker cannot take over. The text is the reason. */
     UNABLE,

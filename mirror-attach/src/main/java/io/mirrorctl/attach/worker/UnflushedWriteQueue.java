@@ -7,21 +7,9 @@ import java.util.Set;
 import java.util.function.Consumer;
 
 /**
- * The changes to an attached device that are not durable yet. A change is a write, a discard or a
- * zeroing request.
+ * The changes to an attached device that are not durable yet. A change is a write, a discard or a zeroing request.
  *
- * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker
- * is killed. Three rules make the replay safe:
- *
- * <ol>
- *   <li>Overlapping changes are applied one at a time, oldest first. If a flush covers a change,
- *       the flush therefore also covers all older overlapping changes.
- *   <li>Changes leave the request log oldest first. However, a change may leave early if a newer
- *       change in the log overwrites it completely.
- *   <li>If the array refuses a write, the first two rules do not apply to that write. When a newer
- *       change overtakes a refused write, the newer change is copied into the data of the refused
- *       write.
- * </ol>
+ * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker is killed. Three rules make the replay safe: <ol> <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change therefore also covers all older overlapping changes. <li>Changes leave the request log oldest first. However, a change may leave the log early if a newer logged change overwrites it completely. <li>A write that the array refuses is exempt from the oldest-first rules. When a newer change overtakes a refused write, the newer data is copied into the refused write. </ol>
  */
 final class UnflushedWriteQueue {
   private final RequestLog log;
@@ -67,8 +55,7 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a change may be sent now. If the result is false, the change waits for an
-   * overlapping change to end and is then queued again.
+   * Returns whether a change (a write, discard or zeroing request) may be sent now. A change that may not be sent yet is queued again when the overlapping change has ended.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -161,7 +148,9 @@ final class UnflushedWriteQueue {
     }
   }
 
-  /** Queues all changes for the next connection, except those that the array has refused. */
+  /**
+   * Queues all unflushed changes for replay on the next connection. Changes that the array has refused are skipped.
+   */
   void replay() {
     appliedPages = 0;
     writeThrough.clear();
@@ -188,9 +177,7 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Copies data from overlapping acknowledged writes into a read's buffer, and returns those
-   * writes. The copy is needed because the disks may have lost unflushed writes, and the loss would
-   * stay undetected until the next flush.
+   * Overlays a read's buffer with the data of the acknowledged writes that overlap the read. Returns the overlapping writes. The disks alone may return stale data, because a loss of unflushed writes stays undetected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -202,9 +189,7 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns a counter that increases whenever a replayed write leaves the request log. If the
-   * counter changes during a read, the read must be repeated. The repeat is needed because the read
-   * may have missed the replayed write both on the disks and in the log.
+   * Returns a counter that increases whenever a replayed write leaves the request log. If the counter changes during a read, the read must be repeated. A concurrent read can miss a replayed write: the data may reach the disks too late and leave the log too early.
    */
   long generation() {
     return generation;

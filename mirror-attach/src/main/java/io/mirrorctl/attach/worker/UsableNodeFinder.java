@@ -92,8 +92,7 @@ public final class UsableNodeFinder {
   }
 
   /**
-   * Tries the nodes until one of them admits this client again.
-   *
+   * Tries each node in turn until one lets this client reattach.
    * @param first the index of the preferred node
    * @param deviceBytes the minimum size that the array must have
    * @param obstacles receives the reason for each failed attempt

@@ -47,7 +47,9 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
         .formatted(array);
   }
 
-  /** Returns the files for an attachment with these options. */
+  /**
+   * Returns the systemd configuration files that attach an array with the given options.
+   */
   Plan plan(List<String> options, Optional<Path> directory, String mountOptions) {
     Map<String, String> files = new LinkedHashMap<>();
     files.put(optionsFile(), header() + SystemdUnitEscaper.arguments("OPTIONS", options));

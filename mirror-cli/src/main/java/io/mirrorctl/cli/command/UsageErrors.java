@@ -90,8 +90,7 @@ final class UsageErrors {
   }
 
   /**
-   * Guesses the intended command or option. A user who types an option may mean a command, because
-   * mdadm's commands are options.
+   * Guesses the intended command or option. Users of mdadm may type a command as an option, because mdadm selects its commands with options.
    */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();

@@ -162,8 +162,7 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
     }
 
     /**
-     * Adds reports of the same kind, which human-readable output shows as a table. The labels of
-     * the first report form its header.
+     * Adds reports of the same kind, which appear as a table in human-readable output. The table's header consists of the labels of the first report.
      */
     @CanIgnoreReturnValue
     public Builder table(String key, List<CommandOutputReport> rows) {

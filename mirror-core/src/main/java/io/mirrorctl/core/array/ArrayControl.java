@@ -23,11 +23,8 @@ import java.util.UUID;
 public interface ArrayControl {
 
   /**
-   * Checks whether this node already has a disk that another node is adding or re-adding. The disk
-   * is to get the given member number. A result of true means that this node can reach the disk.
-   *
-   * @throws IOException if this node has the disk but cannot apply the change; the message gives
-   *     the reason
+   * Checks whether this node already has a disk that another node is adding or re-adding. The disk will receive the given member number. A result of true means that this node can reach the disk.
+   * @throws IOException if this node has the disk but cannot apply the change; the message gives the reason
    */
   boolean reach(int number, UUID device) throws IOException;
 
@@ -107,8 +104,7 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that an abandoned write from this node could still modify.
-   * Only members that other nodes may rely on are included.
+   * Returns the numbers of the members that could still be modified by this node's abandoned writes. The result includes a member only if other nodes may rely on it.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -128,26 +124,17 @@ public interface ArrayControl {
   void flush();
 
   /**
-   * Pauses member I/O because another node is about to change the set of members. The pause works
-   * like {@link #quiesce}, but one call of {@link #resume} ends the pause even if this method was
-   * called several times. The first call does not wait for requests to a locally failed member, so
-   * those requests may still be in flight. The node that makes the change calls this method again
-   * once it has decided whether to keep the locally failed member. If the member is kept, the
-   * second call waits for the member's requests.
-   *
-   * @param failing the numbers of the members that are being failed, to which no more requests are
-   *     sent
+   * Pauses member I/O because another node is about to change the set of members. This method works like {@link #quiesce}, except that repeated calls do not nest. A single call of {@link #resume} ends the pause. If a member has failed only on this node, the first call returns without waiting for that member's requests in flight. The node that changes the set of members then decides whether to keep the failed member, and triggers a second call. If the failed member stays in the array, the second call waits for its requests to complete.
+   * @param failing the numbers of the members that are being failed, to which no more requests are sent
    * @param again whether the node that makes the change has received the previous response
    * @return this node's I/O state, which the membership change must take into account
    */
   Held hold(Set<Integer> failing, boolean again);
 
   /**
-   * A report that a node sends about its own I/O when it has paused that I/O.
-   *
+   * The I/O state that a node reports after pausing its I/O.
    * @param failing the numbers of additional members that are failing on the reporting node
-   * @param missed whether a write has not reached every member, as in {@link
-   *     ClusterPort.SetChange#missed}
+   * @param missed whether a write has not reached every member, as in {@link ClusterPort.SetChange#missed}
    */
   record Held(Set<Integer> failing, boolean missed) {}
 

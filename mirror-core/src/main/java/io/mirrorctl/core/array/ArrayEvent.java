@@ -58,8 +58,7 @@ public sealed interface ArrayEvent {
   record WrongData(SectorRange range) implements ArrayEvent {}
 
   /**
-   * No disk matches its checksum, but the disks do not differ, so either the data or the checksum
-   * is wrong. Clients receive the data.
+   * All disks hold the same data, but that data does not match its checksum. Either the data or the checksum is wrong. Clients receive the data.
    */
   record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
 
@@ -74,7 +73,7 @@ public sealed interface ArrayEvent {
   record SyncStarted(String action) implements ArrayEvent {}
 
   /**
-   * A copy or check operation has ended. The outcome is done, interrupted, or failed with a reason.
+   * A copy or check operation has ended. The outcome states whether the operation finished, was interrupted or failed, and includes the reason for a failure.
    */
   record SyncFinished(String action, String outcome) implements ArrayEvent {}
 

@@ -82,17 +82,14 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns whether the note may be obsolete. The note is stale if, since a clean stop sealed it,
-   * the array was used by a program that does not update notes.
+   * Returns whether the note may be obsolete. A clean stop seals the note by recording the array's event count in it. A sealed note becomes stale when a program uses the array without updating the note.
    */
   public boolean isStale(Note note) {
     return note.seal() != 0 && note.seal() != eventsAtAssembly;
   }
 
   /**
-   * Starts maintaining an existing note after assembly. If the event count stored in the note
-   * matches the array's, this method removes the stored count. Removing the count keeps the note
-   * valid if this node crashes. A stale note stays stale until it is replaced.
+   * Starts maintaining an existing note after assembly. If the note contains the array's current event count, this method removes the count from the note. A note without an event count stays valid if this node crashes. A stale note stays stale until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -198,7 +195,9 @@ public final class ArrayNote {
     return write(text, 0);
   }
 
-  /** Writes a note like {@link #write(String)}, with {@linkplain Note#attributes attributes}. */
+  /**
+   * Writes a note like {@link #write(String)}, and stores the given {@link Note#attributes} with it.
+   */
   public long write(String text, int attributes) throws IOException {
     used = true;
     writing.lock();
@@ -260,9 +259,7 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. A write must call this method while it is inside
-   * the I/O gate. The reason is that the area's location depends on the size of the bitmap, which
-   * may change.
+   * Returns the member's note area, if it has one. A write must call this method from inside the I/O gate. The note area's location depends on the size of the bitmap, and that size may change.
    */
   private Optional<ArrayNoteArea> area(Member member) {
     Superblock own = member.superblock();

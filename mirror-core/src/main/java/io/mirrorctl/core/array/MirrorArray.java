@@ -509,9 +509,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns a variant of {@link #device()} that accepts unaligned requests. The variant still
-   * requires alignment if the array is shared or if its superblocks record md's logical block size.
-   * The returned device does not advertise the sector size, so do not export the device to hosts.
+   * Returns a variant of {@link #device()} that accepts unaligned requests. Requests must still be aligned if the array is shared, or if its superblocks record a logical block size for md. The returned device does not advertise the sector size, so do not export the device to hosts.
    */
   public BlockDevice unalignedDevice() {
     return device(1);
@@ -770,10 +768,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Computes the checksums of recently written blocks, for at most a few seconds. {@link #close}
-   * calls this method for an array that is not shared. For a shared array, the caller must call
-   * this method before acquiring the token, which is the cluster lock that serializes changes to
-   * the array.
+   * Computes the checksums of recently written blocks, for at most a few seconds. For an unshared array, {@link #close} calls this method. For a shared array, call this method before acquiring the token (the cluster lock that serializes changes to the array).
    */
   public void finishChecksums() {
     new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();
@@ -790,8 +785,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Announces that the array is about to be closed. Some callers stop other work before they call
-   * {@link #close}. If that work may hang on a disk, call this method first.
+   * Announces that the array is about to be closed. Some callers stop other work before they call {@link #close}. Call this method before stopping any work that may be hanging on a disk.
    */
   public void aboutToClose() {
     watch.closing();

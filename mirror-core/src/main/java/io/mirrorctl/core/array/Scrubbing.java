@@ -88,8 +88,7 @@ public final class Scrubbing {
     record Mend() implements Correction {}
 
     /**
-     * Repairs like {@link Mend} where checksums identify the correct copy. Other blocks are
-     * repaired from the member that serves reads, so that no reader sees a change.
+     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Any other block is repaired from the member that serves reads, so that readers see no change.
      */
     record FromReader() implements Correction {}
 
@@ -126,8 +125,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. The range covers the given number of sectors and is
-   * extended to the end of a {@link #next} range.
+   * Returns an upcoming range to check. The range covers at least the given number of sectors, because its end is rounded up to a boundary that {@link #next} uses.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
@@ -263,8 +261,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the sectors that differ, and those that are identical but wrong on all members.
-   *
+   * Returns the sectors that differ between members, plus the sectors that hold the same wrong data on all members.
    * @param wrong the members that do not match their checksums, by block
    */
   private List<Mismatch> compare(
@@ -293,8 +290,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Removes a repaired range from the damage record. After a repair, the remaining copy is correct
-   * by definition.
+   * Removes a repaired range from the damage record. Whatever data a repair leaves in the range counts as correct.
    */
   private void acceptDamage(SectorRange range) {
     checksums.wrongData().stamps().changed(range);

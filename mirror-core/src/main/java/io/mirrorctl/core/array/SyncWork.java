@@ -16,15 +16,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The pending resync and rebuild work of an array, which is copied one range at a time. The resync
- * package decides when and how fast to copy.
+ * The pending resync and rebuild work of an array. The data is copied one range at a time. The {@code resync} package decides when and how fast to copy.
  *
- * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk,
- * that chunk is copied to every member that receives writes. A member that is being rebuilt
- * receives everything above its recovery_offset. After a bitmap-based re-add, the member receives
- * only the chunks that are marked in the bitmap.
+ * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk, that chunk is copied to every member that receives writes. A member that is being rebuilt receives all data above its {@code recovery_offset}. After a bitmap-based re-add, the member receives only the chunks that are marked in the bitmap.
  *
- * <p>Threading: one thread at a time runs passes. Any thread may call {@link #isIdle}.
+ * <p>Threading: only one thread at a time may run a pass. Any thread may call {@link #isIdle}.
  */
 public final class SyncWork {
 
@@ -141,8 +137,7 @@ public final class SyncWork {
   }
 
   /**
-   * Returns whether a change of members is waiting for the current pass to end. A change of members
-   * makes the current pass outdated.
+   * Returns whether a change of members is waiting for the current sync pass to end. A change of members makes the current pass outdated.
    */
   public boolean isHeld() {
     return syncGate.isHeld();

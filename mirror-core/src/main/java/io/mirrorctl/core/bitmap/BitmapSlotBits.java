@@ -10,16 +10,11 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * Two in-memory copies of a bitmap slot's bits. One copy holds the desired bits. The other copy
- * holds the bits that are known to be on stable storage on every member.
+ * Two in-memory copies of a bitmap slot's bits. The first copy holds the desired bits. The second copy holds the bits that are known to be durable on every member.
  *
- * <p>A bit is <em>stable</em> if it is set in two images of its page: the most recently encoded
- * image and the most recent durable image. A stable bit is still set after a crash, even if the
- * crash interrupts a page write. A bit stops being stable when its page is encoded with the bit
- * clear. A bit becomes stable when a page image that has the bit set becomes durable.
+ * <p>A page image is a snapshot of a bitmap page, encoded for writing to disk. A bit is <em>stable</em> if it is set in both the newest page image and the newest durable page image. A stable bit is still set after a crash, even if the crash interrupts a page write. A bit stops being stable as soon as a page write that clears it is prepared. A bit becomes stable when a page write that sets it is durable.
  *
- * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}. At
- * most one image of a page is in flight at a time.
+ * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}. Each page has at most one write in flight.
  */
 final class BitmapSlotBits {
   private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
@@ -95,8 +90,7 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the number of the first chunk whose bit is set, searching from the given chunk
-   * inclusive. Returns the number of chunks if the search finds no set bit.
+   * Returns the first chunk at or after the given chunk whose bit is set. Returns the total number of chunks if no set bit is found.
    */
   long nextSet(long chunk) {
     return nextWith(chunk, 0);
@@ -130,7 +124,9 @@ final class BitmapSlotBits {
     return rest >= Long.SIZE ? -1 : (1L << rest) - 1;
   }
 
-  /** Returns whether all bits of an inclusive range of chunks are stable. */
+  /**
+   * Returns whether the bits of all chunks from {@code first} to {@code last}, inclusive, are stable. A stable bit is certain to be still set after a crash.
+   */
   boolean areStable(long first, long last) {
     long[] words = stable;
     for (long chunk = first; chunk <= last; chunk++) {

@@ -8,20 +8,15 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A tracker that counts the writes in flight in each chunk, and makes each write wait until its
- * bits are durable.
+ * A tracker that counts the writes in flight in each chunk, and makes each write wait until its bits are durable.
  *
- * <p>A write whose bits are already durable takes no lock. For two reasons, this lock-free path
- * cannot race with the sweep that clears idle bits. First, a counter changes from zero only under
- * the lock. If the counter is nonzero, a write increments the counter with compare-and-set, which
- * prevents the sweep from clearing the bit. If the counter is zero, the write sets the bit again
- * under the lock. Second, a bit stops being stable (durably set) only when a page image without the
- * bit is encoded. An image without the bit is encoded only under the lock, and only if the chunk's
- * counter is zero. A stable bit therefore stays stable for a write that has already incremented the
- * counter.
+ * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from racing with the sweep that clears idle bits.
  *
- * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
- * chunk order, so waiting writers cannot deadlock.
+ * <p>First, a write must hold the lock to increment a chunk's counter from zero. A write that finds the counter at zero also sets the chunk's bit again under the lock. A write that finds a nonzero counter increments it with compare-and-set, which prevents the sweep from clearing the bit.
+ *
+ * <p>Second, a bit counts as durably set (stable) until its bitmap page is encoded with the bit cleared. A page is encoded with a cleared bit only under the lock, and only if the chunk's counter is zero. Once a write has incremented a chunk's counter, the chunk's bit therefore cannot go from stable to unstable.
+ *
+ * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending chunk order, so waiting writers cannot deadlock.
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
@@ -49,9 +44,7 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write like {@link #start(long, long)}. The caller decides whether the predictor of
-   * sequential writes takes this write into account.
-   *
+   * Counts a write like {@link #start(long, long)}. The caller decides whether this write is used to predict sequential writes.
    * @param leads whether the write may extend a run of sequential writes
    */
   void start(long first, long last, boolean leads) throws IOException {

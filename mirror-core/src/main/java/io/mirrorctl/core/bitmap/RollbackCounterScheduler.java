@@ -6,9 +6,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback)
- * to the members. A trace is written on every pass of the sweep, and also on a client's flush if
- * the cost is low. A trace is written only if data has been written since the previous trace.
+ * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback) to the members. A trace is written on every sweep of the bitmap. A trace is also written when a client flushes, if the cost is low. In both cases, a trace is written only if data has been written since the previous trace.
  *
  * <p>Threading: thread-safe.
  */
@@ -25,8 +23,7 @@ final class RollbackCounterScheduler {
   private final AtomicBoolean flushing = new AtomicBoolean();
 
   /**
-   * Whether a data write has ended since the last update of the trace (the counter that detects a
-   * rollback) began.
+   * Whether a data write has completed since the last trace update started. The trace is the counter that detects a rollback.
    */
   private volatile boolean writtenSinceTrace;
 
@@ -51,8 +48,7 @@ final class RollbackCounterScheduler {
   }
 
   /**
-   * Returns whether a data write has ended since the last update of the trace (the counter that
-   * detects a rollback) began.
+   * Returns whether a data write has completed since the last trace update started. The trace is the counter that detects a rollback.
    */
   boolean isDue() {
     return writtenSinceTrace;

@@ -10,12 +10,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One engine thread
- * normally delivers the completions. A submitting thread may instead {@linkplain
- * Batch#submitAndDeliver wait for} its own completions and deliver them.
+ * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One engine thread normally delivers the completions. A submitting thread may instead wait for its own completions and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
  *
- * <p>A killed process does not disappear until the kernel has completed the submitted requests. The
- * process therefore keeps its file locks until all of its writes have completed.
+ * <p>A killed process does not disappear until the kernel has completed the submitted requests. A killed process therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -56,7 +53,9 @@ public final class AioEngine implements Closeable {
 
   private final AioRequestTable places;
 
-  /** The batches that are being submitted now and that could block on any of several files. */
+  /**
+   * The batches that are currently being submitted and whose submission could block on any one of several files.
+   */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
   /** A callback for the completion of one request. */
@@ -120,9 +119,7 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns an empty batch that also accepts writes to files. Its {@link Batch#submit} may block
-   * for as long as a file system is frozen. Requests to other disks still start in the meantime,
-   * provided that {@link #assistBlockedThreads} is called periodically.
+   * Returns an empty batch that also accepts writes to files. The batch's {@link Batch#submit} method may block for as long as a file system is frozen. While a submit is blocked, requests to other disks still start if {@link #assistBlockedThreads} is called periodically.
    */
   public Batch batchThatMayWait() {
     return new AioBatch(this, true);
@@ -142,8 +139,7 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Assists each thread that has been blocked on one disk since the previous call of this method.
-   * Another thread submits the blocked thread's remaining requests and delivers the completions.
+   * Takes over the work of threads that are blocked on a disk. A thread counts as blocked if it has been waiting for the same disk since the previous call of this method. Another thread submits the blocked thread's remaining requests and delivers the completions.
    */
   public void assistBlockedThreads() {
     for (AioBatch held : submitting) {
@@ -207,10 +203,7 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch. The caller must leave the batch empty after use. The
-   * batch of a virtual thread does not support files, because a virtual thread lives for only one
-   * task.
-   *
+   * Returns the calling thread's own batch. The caller must leave the batch empty after use. A virtual thread lives for only one task, so it gets a batch that cannot submit file I/O.
    * @return the batch, or empty if this host does not allow Linux AIO
    */
   public static Optional<Batch> ofThread() {
@@ -351,18 +344,13 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * A policy that decides how many completions to wait for at a time. A mirrored write produces two
-   * completions at about the same time. If many requests are in flight, delivering several
-   * completions together costs no more than delivering one. However, a request on a slow disk may
-   * take a long time to complete. If a wait for several completions times out, the policy delivers
-   * completions individually for a period. Each further timeout makes the period longer.
+   * A policy that decides how many I/O completions to collect in each wait. A mirrored write produces two completions at about the same time. If many requests are in flight, delivering several completions together costs no more than delivering one. Waiting for several completions can take a long time if one of the disks is slow. If a wait for several completions times out, the policy temporarily delivers completions one by one. Each further timeout lengthens the period of one-by-one delivery.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The upper limit of the backoff after coalescing has timed out. The limit is a number of
-     * consecutive waits without coalescing.
+     * The maximum number of consecutive waits in which completions are delivered individually. The coalescer backs off to individual delivery when a wait for several completions times out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
@@ -383,7 +371,9 @@ public final class AioEngine implements Closeable {
       return wanted;
     }
 
-    /** Records how many of the awaited completions arrived. */
+    /**
+     * Records the outcome of a wait: how many I/O completions were wanted, and how many arrived.
+     */
     void recordResult(int wanted, int count) {
       if (wanted <= 1) {
         return;

@@ -3,18 +3,11 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The mode in which a file or block device is opened, which determines who else may use it at the
- * same time.
+ * The mode in which a file or block device is opened, which determines who else may use it at the same time.
  *
- * <p>Opening a device for writing places a lock on it, called a claim. A claim is visible to every
- * program on the same host that uses this class, in any process and through any path to the file.
- * On network file systems with locking, a claim is also visible on other hosts. A claim ends when
- * the device is closed or its process dies, but never because another descriptor of the file is
- * closed. A block device is claimed through its device file. If one device has several device
- * files, for example in a container's own {@code /dev}, only exclusive claims apply to all of them.
+ * <p>Opening a device for writing places a lock on it, called a claim. All programs on the host that use this class see the claim, regardless of their process or the path that they open. On network file systems with locking, a claim is also visible on other hosts. A claim ends when the device is closed or its process dies. Closing another descriptor of the same file does not end the claim. A block device is claimed through its device file. One device can have several device files, for example if a container has its own {@code /dev}. Only an exclusive claim covers all device files of a device.
  *
- * <p>QEMU programs that write to an image are detected too, and they see a claimed file as being in
- * use.
+ * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a claimed file as being in use.
  */
 public sealed interface DeviceAccess {
 

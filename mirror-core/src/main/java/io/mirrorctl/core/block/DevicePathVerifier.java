@@ -6,11 +6,9 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * The path by which a file or block device was opened. An open file keeps working after being
- * deleted, renamed or hidden by a mount. Only a check of the path reveals that the file could not
- * be opened again after a restart.
+ * A verifier for the path by which a file or block device was opened. An open file keeps working after being deleted, renamed or hidden by a mount. The path must be checked separately to find out whether the file could be reopened after a restart.
  *
- * <p>Threading: thread-safe. A check blocks for as long as the file system does.
+ * <p>Threading: thread-safe. If the file system blocks, the check blocks too.
  */
 final class DevicePathVerifier {
   /** The suffix that the kernel appends to the name of an open file that has been unlinked. */
@@ -26,8 +24,7 @@ final class DevicePathVerifier {
   private final boolean readOnly;
 
   /**
-   * Whether access(2) permitted access when the file was opened. The value is false if the process
-   * needed a Linux capability to open the file, because access(2) ignores capabilities.
+   * Whether the access(2) system call reported the file as accessible when the file was opened. The value is false if the process needed a Linux capability to open the file, because access(2) ignores capabilities.
    */
   private final boolean wasPermitted;
 

@@ -180,7 +180,9 @@ final class Libc {
     return statx(AT_FDCWD, path, into);
   }
 
-  /** Fills {@code into}, a {@code struct statx}, with the status of an open file. */
+  /**
+   * Stores the status of an open file in the given {@code struct statx}.
+   */
   static int statx(int fd, MemorySegment into) {
     return statx(fd, Path.of(""), into);
   }

@@ -39,8 +39,7 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns the number of write-loss events that have been reported to the user or need not be
-   * reported.
+   * Returns the number of write-loss events that either have been reported to the user or need no report.
    */
   public long reportedLosses() {
     return reportedLosses.get();
@@ -49,9 +48,7 @@ public final class LostWriteReporter {
   /**
    * Makes the user's earlier writes durable.
    *
-   * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier
-   * writes may have been lost. All other flushes that started before the first report of a loss
-   * fail with {@code VOLATILE_LOSS} too.
+   * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier writes may have been lost. Every other flush also fails with {@code VOLATILE_LOSS} if it started before the loss was first reported.
    */
   public void flush() throws IOException {
     long before = reportedLosses.get();

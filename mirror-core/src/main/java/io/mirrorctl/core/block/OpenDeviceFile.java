@@ -208,8 +208,7 @@ record OpenDeviceFile(
   }
 
   /**
-   * Finds the minimum request size for direct I/O by trial reads. This method is for kernels that
-   * do not report the size.
+   * Finds the minimum request size for direct I/O by trying reads of increasing size. This method is needed on kernels that do not report the minimum size.
    */
   private static int unitByTrial(int fd, long fileBytes) {
     try (Arena arena = Arena.ofConfined()) {
@@ -238,10 +237,7 @@ record OpenDeviceFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
-   * node cannot keep a shared disk open exclusively, so the check runs only once, after the node
-   * has locked the disk. The nodes of one cluster run the check one at a time, because they would
-   * otherwise mistake each other's exclusive open for a mount.
+   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A node cannot keep a shared disk open exclusively, so it checks only once, after locking the disk. The nodes of a cluster take turns running the check, because one node's exclusive open would look like a mount to another node.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;
@@ -273,14 +269,9 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to keep their guarantees. Each file system is identified by its
-   * statfs(2) magic number.
+   * The file systems that are known to execute requests faithfully. Each file system is identified by its statfs(2) magic number.
    *
-   * <p>Other file systems, including FUSE and network file systems, pass requests to a server that
-   * may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint
-   * and keeps the data. FUSE also marks a durable write only with a flag, which a server may
-   * ignore. On file systems that are not known to be reliable, zeroes are written explicitly,
-   * flushes are separate calls, and every range is reported as allocated.
+   * <p>Other file systems, including FUSE and network file systems, pass requests to a server. The server behind a file system may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint and keeps the data. A FUSE server may also ignore the flag that marks a write as durable. On an unlisted file system, the device writes zeroes explicitly and flushes with separate calls. The device also reports every range on an unlisted file system as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),

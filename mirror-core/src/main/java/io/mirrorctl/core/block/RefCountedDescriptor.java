@@ -26,8 +26,7 @@ class RefCountedDescriptor {
   private final CountDownLatch unused = new CountDownLatch(1);
 
   /**
-   * Whether the thread in {@code close} has stopped waiting. If it has, the last system call in
-   * flight must close the file.
+   * Whether the thread in {@code close} has stopped waiting. Once this flag is set, the last system call in flight must close the file.
    */
   private volatile boolean left;
 
@@ -52,8 +51,7 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Like {@link #enter}, but returns -1 after {@link #close}, in which case {@link #leave} must not
-   * be called.
+   * Works like {@link #enter}, but returns -1 once {@link #close} has been called. If the result is -1, the caller must not call {@link #leave}.
    */
   int tryEnter() {
     if (users.incrementAndGet() < 0) {
@@ -64,9 +62,7 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. The file is closed by the thread that waits in {@link
-   * #close}, not by the thread that makes the last system call. A failing disk can block a close
-   * for a long time, and the last caller may be the thread that delivers all completions.
+   * Records the end of a system call. The file is closed by the thread that waits in {@link #close}, not by the thread that makes the last system call. Closing a file on a failing disk can block for a long time. The last system call may come from the thread that delivers all completions, and that thread must not block.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {

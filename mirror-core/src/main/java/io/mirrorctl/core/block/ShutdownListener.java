@@ -1,8 +1,7 @@
 package io.mirrorctl.core.block;
 
 /**
- * A listener for a disk server's announcement that the server is about to shut down. The server
- * keeps serving requests until its users have voted for the shutdown, or until a timeout expires.
+ * A listener that is notified when a disk server announces its shutdown. The server keeps serving requests until its clients have agreed to the shutdown, or until a timeout expires.
  *
  * <p>The methods are called by one thread at a time and must not block.
  */
@@ -13,7 +12,9 @@ public interface ShutdownListener {
     IN_USE,
     /** The disk holds the last current copy, and another copy is being rebuilt from it. */
     REBUILDING,
-    /** The user no longer needs the disk, or would gain nothing from a delay. */
+    /**
+     * The client no longer needs the disk, or would gain nothing if the shutdown were delayed.
+     */
     PROCEED
   }
 
@@ -22,6 +23,8 @@ public interface ShutdownListener {
    */
   Vote announced();
 
-  /** Reports that the server that made the announcement has exited or is unreachable. */
+  /**
+   * Reports that the server has exited or become unreachable after announcing its shutdown.
+   */
   void ended();
 }

@@ -15,8 +15,7 @@ import java.util.Optional;
 public interface VolatileCacheDevice extends BlockDevice {
 
   /**
-   * Returns whether the server is currently connected, regardless of any data that it may have
-   * lost. Does not block, and the result may already be stale when it is returned.
+   * Returns whether the server is currently connected, even if the server may have lost data. This method does not block, and its result may be out of date by the time it returns.
    */
   default boolean isConnected() {
     return true;
@@ -39,9 +38,7 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Notifies the device that other nodes may be waiting for the device's requests. Requests
-   * normally get extra retry time when an outage is detected early. If the device is currently
-   * disconnected, this method cancels the extra retry time. Does not block.
+   * Notifies the device that other nodes may be waiting for its requests to complete. When the device detects an outage early, it normally retries requests for longer than usual. If the device is currently disconnected, this method cancels the extra retry time. Does not block.
    */
   default void cancelRetryExtension() {}
 

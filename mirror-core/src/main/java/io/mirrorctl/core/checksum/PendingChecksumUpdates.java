@@ -48,12 +48,16 @@ final class PendingChecksumUpdates {
     this.amendsStoredPage = amends;
   }
 
-  /** Returns whether the stored page is valid for every block that has no unstored checksum. */
+  /**
+   * Returns whether the stored checksum page is valid, apart from the blocks that have a pending checksum in memory.
+   */
   boolean amendsStoredPage() {
     return amendsStoredPage;
   }
 
-  /** Returns whether enough is known to assemble a page that is valid for all its blocks. */
+  /**
+   * Returns whether a complete checksum page can be built, with a valid entry for every block.
+   */
   boolean isComplete() {
     return amendsStoredPage || count == blocks;
   }
@@ -73,8 +77,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns the unstored checksum of a block. Returns {@link BlockChecksums#NONE} if the block is
-   * stale, and {@code otherwise} if the block has no unstored checksum.
+   * Returns a block's pending checksum, which has not been stored yet. Returns {@link BlockChecksums#NONE} if the block is stale. If the block has no pending checksum, the result is the {@code otherwise} argument.
    */
   int get(int index, int otherwise) {
     if (isStale(index)) {
@@ -122,8 +125,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the page can be assembled and is worth storing now, even if some checksums
-   * still have to be computed.
+   * Returns whether the checksum page can be built and is worth storing now. The result can be true even if some checksums still have to be computed.
    */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
@@ -138,16 +140,14 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns the number for a new draft, which is a version of the page that is assembled for
-   * writing. The new draft supersedes all earlier drafts.
+   * Returns the number for a new draft of the checksum page. A draft is a version of the page that has been prepared for writing. The new draft supersedes all earlier drafts.
    */
   long nextDraft() {
     return ++drafts;
   }
 
   /**
-   * Drops the checksums that were stored with the given draft of the page. Does nothing if a later
-   * draft may have replaced that draft on the members.
+   * Removes the pending checksums that the given draft (version) of the page has stored. Does nothing if the members may already hold a later draft.
    */
   void rebase(long draft, Page stored) {
     if (draft != drafts) {

@@ -66,8 +66,7 @@ public final class Await {
   }
 
   /**
-   * Returns a future's result, waiting without a timeout. Intended for futures that complete at the
-   * latest when this node's membership ends. Preserves the interrupt status.
+   * Returns a future's result, waiting without a timeout. Use this method for futures that are certain to complete by the time this node's membership ends. The thread's interrupt status is preserved.
    */
   public static <T> T done(Future<T> future, String what) throws IOException {
     try {

@@ -98,7 +98,9 @@ public record BitmapHeader(
     return ZERO.toBuilder().version(VERSION_INTERNAL).daemonSleep(5);
   }
 
-  /** A builder for a {@link BitmapHeader}, which documents the fields. */
+  /**
+   * A builder for a {@link BitmapHeader}. See {@code BitmapHeader} for a description of each field.
+   */
   public final class Builder {
     private int version = BitmapHeader.this.version;
     private UUID uuid = BitmapHeader.this.uuid;

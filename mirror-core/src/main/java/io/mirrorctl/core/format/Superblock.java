@@ -128,15 +128,13 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}. The flag is stored in {@code utime} above the microseconds,
-   * which end at bit 59. Linux clears the upper bits of {@code utime} when it writes the
-   * superblock, so a missing flag reveals that Linux wrote the superblock. No other field can
-   * reveal a write by Linux: Linux rejects a disk with nonzero padding, and the event count can
-   * rise and fall again.
+   * The flag for {@link #keepsRedo}. The flag is bit 60 of {@code utime}, just above the bits that hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the superblock. A missing flag therefore shows that Linux has written the superblock. No other field can show a write by Linux. The padding cannot hold the flag, because Linux rejects a disk with nonzero padding. The event count is no evidence either, because it can rise and fall again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
-  /** The flag for {@link #keepsChecksums}, stored in {@code utime} like {@link #KEEPS_REDO}. */
+  /**
+   * The flag behind {@link #keepsChecksums}. Like {@link #KEEPS_REDO}, the flag is stored in the {@code utime} field.
+   */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
   private static final UUID NO_UUID = new UUID(0, 0);
@@ -239,23 +237,14 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the given member is leaving, which means that it is being removed. The member's
-   * removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its
-   * role, and no node has continued without that member yet. The leaving members are stored in
-   * {@code recoveryOffset}, as one bit for each device number below 64. Linux neither reads nor
-   * preserves {@code recoveryOffset} unless the disk is being rebuilt.
+   * Returns whether the given member is leaving, which means that it is being removed. The member's removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its role. No node has used the array without the leaving member yet. The leaving members are stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux reads and preserves {@code recoveryOffset} only on a disk that is being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Returns whether this member has all data. The result depends on how far the member's event
-   * count lags behind the freshest superblock. A member lags by one event if a node died in the
-   * middle of a change to the array. A member lags by two events if a node died during the member's
-   * removal and a second node died before it could complete the removal. A lag of two events is
-   * safe to accept, because two changes are not enough to reassign a device number to another disk
-   * and also start removing that disk.
+   * Returns whether this member has all data. The result depends on how far the member's event count lags behind the freshest superblock. A member lags by one event if a node died in the middle of a change to the array. A member lags by two events if two nodes in a row died while trying to remove it. A lag of two events is safe to accept. It takes more than two events to give a device number to another disk and then start removing that disk.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -271,8 +260,7 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock that marks as faulty every member that is being removed. The
-   * members become faulty once all nodes have applied the removal.
+   * Returns a copy of this superblock in which all members that are being removed are marked as faulty. The members become faulty once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -318,9 +306,7 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the program that wrote this superblock was aware of the array's {@link
-   * RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because the flag is stored
-   * in {@code utime} and they overwrite that field before they write data.
+   * Returns whether the program that wrote this superblock was aware of the array's {@link RedoArea}. The flag is stored in the {@code utime} field. Linux and earlier releases of mirrorctl overwrite {@code utime} before they write data, which clears the flag.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -335,15 +321,15 @@ public record Superblock(
   }
 
   /**
-   * Returns {@code ctime} without its microseconds. {@code mdadm --grow} fails if the stored {@code
-   * ctime} includes microseconds, because mdadm passes only seconds and Linux compares that value
-   * with the whole field.
+   * Returns {@code ctime} without its microseconds. The command {@code mdadm --grow} fails if the stored {@code ctime} includes microseconds. Linux compares the whole {@code ctime} field with the value from mdadm, which contains only seconds.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;
   }
 
-  /** Returns the raw form of a time for {@code utime}. See also {@link #ctimeSeconds}. */
+  /**
+   * Encodes a time in the on-disk format of the {@code utime} field. See also {@link #ctimeSeconds}.
+   */
   public static long toRawTime(Instant instant) {
     return (instant.getEpochSecond() & SECONDS_MASK) | ((long) (instant.getNano() / 1000) << 40);
   }
@@ -358,7 +344,9 @@ public record Superblock(
     return ZERO.toBuilder().level(1).superOffset(SUPER_OFFSET);
   }
 
-  /** A builder for a {@link Superblock}, which documents the fields. */
+  /**
+   * A builder for a {@link Superblock}. The fields are documented in {@code Superblock}.
+   */
   public final class Builder {
     private int featureMap = Superblock.this.featureMap;
     private UUID setUuid = Superblock.this.setUuid;
@@ -536,8 +524,7 @@ public record Superblock(
     }
 
     /**
-     * Sets the flag that {@link Superblock#keepsRedo} returns. A later call of {@link #utime}
-     * overwrites the flag.
+     * Sets the flag that {@link Superblock#keepsRedo} returns. The flag is stored in the update time field, so a later call of {@link #utime} overwrites it.
      */
     public Builder keepsRedo(boolean value) {
       utime = value ? utime | KEEPS_REDO : utime & ~KEEPS_REDO;

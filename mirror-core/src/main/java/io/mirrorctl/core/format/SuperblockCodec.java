@@ -223,8 +223,7 @@ public final class SuperblockCodec {
   }
 
   /**
-   * Returns the size of the superblock itself. The rest of its block is not covered by the
-   * checksum.
+   * Returns the size of the encoded superblock in bytes. The checksum does not cover the rest of the disk block that contains the superblock.
    */
   public static int encodedBytes(Superblock superblock) {
     return encodedBytes(superblock.devRoles().length());

@@ -32,7 +32,9 @@ public enum SuperblockFeature {
   /** {@code layout} is meaningful on RAID 0. */
   RAID0_LAYOUT(0x1000);
 
-  /** The mask of all known features. An array with any other bit must not be assembled. */
+  /**
+   * The mask of all known features. An array must not be assembled if it has a feature bit outside this mask.
+   */
   public static final int KNOWN =
       Arrays.stream(values()).mapToInt(SuperblockFeature::mask).reduce(0, (a, b) -> a | b);
 

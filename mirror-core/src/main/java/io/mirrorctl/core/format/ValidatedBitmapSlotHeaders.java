@@ -126,9 +126,7 @@ record ValidatedBitmapSlotHeaders(
   }
 
   /**
-   * Returns whether arrays of the two sizes have their bitmap slots at the same locations. If the
-   * locations match, a header may record either size, and the header is valid for the chunks that
-   * exist at both sizes. A crash during a resize can leave headers with different sizes.
+   * Returns whether the bitmap slots are at the same locations for both array sizes. If the locations match, a header may record either size. The header is then valid for the chunks that exist at both array sizes. A crash during a resize can leave headers with different sizes.
    */
   private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others

@@ -73,8 +73,7 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Returns whether the disk has become unreachable too often. Planned restarts and a full disk
-   * never count as flapping, because only timeouts stall clients.
+   * Returns whether the disk is flapping, which means that it has become unreachable too often. Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
    */
   private boolean isFlapping() {
     return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
@@ -119,8 +118,7 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Extends the failure's interval to the given event count. If a re-add writes that event count
-   * and is interrupted, the extended entry still matches the disk.
+   * Extends the range of event counts that this failure covers, up to the given count. An interrupted re-add may leave the given count on the disk, and the extended entry still matches that disk.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

@@ -9,11 +9,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A future that is handed to an application. Either the lock manager delivers the result, or the
- * application abandons the future and the request is withdrawn, but never both.
+ * A future that the lock manager returns to an application. If the application abandons the future, the request is withdrawn. A request either delivers its result or is withdrawn, but never both.
  *
- * <p>The withdrawal starts before the future completes. A dependent stage of the future therefore
- * cannot delay the withdrawal, and cannot submit a new request before the withdrawal.
+ * <p>The withdrawal starts before the future completes. Callbacks on the future therefore run too late to delay the withdrawal or to submit a new request ahead of it.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
   private final Callbacks callbacks;

@@ -34,8 +34,7 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. The node never waits for these callers' reads to
-   * complete, because reads change nothing.
+   * Returns a lease for callers that only read. Reads change nothing, so the node never waits for a read under this lease to complete.
    */
   IoLease readOnly() {
     return new IoLease() {

@@ -20,12 +20,9 @@ import java.util.OptionalInt;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The component that coordinates an array's checksums with the other nodes; see
- * docs/protocols/checksums.md.
+ * The component that coordinates an array's checksums with the other nodes; see docs/protocols/checksums.md.
  *
- * <p>A lockspace setting prevents nodes from joining if they would write without maintaining
- * checksums. During a change of the checksum configuration, the lockspace setting prevents all
- * nodes from joining, because a joining node would miss the message that proposes the change.
+ * <p>A lockspace setting prevents nodes from joining if they would write without maintaining checksums. While the checksum configuration is being changed, the lockspace setting keeps all new nodes out. A node that joined during a change would miss the message that proposes the change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -47,8 +44,7 @@ final class ClusterChecksumCoordinator {
   private final Env env;
 
   /**
-   * The lock that serializes updates of the lockspace setting. Several local threads can share the
-   * array's {@code token} lock, so that lock alone does not serialize them.
+   * The lock that serializes updates of the lockspace setting. The array's {@code token} lock is not enough to serialize the updates, because several local threads can share it.
    */
   private final ReentrantLock updating = new ReentrantLock();
 

@@ -17,13 +17,9 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * A counter of cluster joins. It counts only joins by nodes that maintain the {@link
- * InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can detect joins that it
- * has missed. An uncounted join may come from a node of an earlier release, which can change an
- * array's members without updating the record of in-sync disks.
+ * A counter of how often nodes have joined the cluster. A join is counted only if the joining node maintains the {@link InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can detect joins that it has missed. A missed join may come from a node that runs an earlier release. Earlier releases can change an array's members without updating the record of in-sync disks.
  *
- * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
- * unreachable.
+ * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
 final class ClusterJoinCounter {
   private static final String KIND = "mirrorctl-joins";
@@ -47,8 +43,7 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes a node's stored join count. A damaged entry is treated as empty, so the node's joins
-     * are attributed to an earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had joined only with an earlier release.
      */
     static Account decode(ClusterTextRecord stored) {
       try {
@@ -92,7 +87,9 @@ final class ClusterJoinCounter {
         old -> old.incarnation() == own ? old : new Account(old.joins() + 1, own, false));
   }
 
-  /** Removes a node from the voters on degraded starts, until the node joins again. */
+  /**
+   * Excludes a node from the vote on whether an array may start degraded. The exclusion ends when the node joins the cluster again.
+   */
   void retire(int node) throws IOException {
     update(node, old -> new Account(old.joins(), old.incarnation(), true));
   }

@@ -54,8 +54,7 @@ public final class ClusterNode implements AutoCloseable {
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
-   * A listener for the node's events. Its methods are called on the node's event loop and must not
-   * block.
+   * A listener for the node's events. The listener's methods are called on the node's event loop and must not block.
    */
   public interface Listener {
     /** Called when another node is up. */
@@ -126,19 +125,15 @@ public final class ClusterNode implements AutoCloseable {
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /**
-     * The setup with no arbiter and no fence agent. With this setup, every node that has a
-     * ZooKeeper session continues once the dead nodes' leases have expired.
+     * The configuration with no arbiter and no fence agent. Once the leases of the dead nodes have expired, every node that still has a ZooKeeper session keeps running.
      */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
-   * Settings that determine how a starting array uses the cluster's record of in-sync disks.
-   *
+   * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
    * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link
-   *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
-   *     rather than requested by an operator
+   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic rather than requested by an operator
    */
   public record Start(LocalInSyncRecordStore witness, boolean needsProof) {}
 
@@ -320,8 +315,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns a future that completes when this incarnation has ended and none of its requests can
-   * take effect any more, even on disks that did not respond.
+   * Returns a future that completes when this incarnation has ended and its requests can no longer take effect. The guarantee also covers requests to disks that did not respond.
    */
   public CompletableFuture<Void> silent() {
     return gate.quiescent().copy();
@@ -380,10 +374,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for a shutdown of the host: stops all arrays and stops participating in cluster
-   * membership changes (regroups). The other nodes list this node as stopping until {@link #close}
-   * is called. They treat this node's subsequent exit as a clean departure.
-   *
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in cluster membership changes (regroups). The other nodes list this node as stopping until {@link #close} is called. When this node later exits, the other nodes treat the exit as a clean departure.
    * @throws IOException if an array or the membership was not stopped cleanly
    */
   public void shutdown() throws IOException {

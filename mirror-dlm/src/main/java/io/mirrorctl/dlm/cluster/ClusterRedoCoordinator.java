@@ -7,10 +7,8 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 
 /**
- * The agreement with the other nodes on whether a clustered array has a redo area.
- *
- * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as
- *     currently possible
+ * A coordinator through which the nodes agree on whether a clustered array has a redo area.
+ * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as currently possible
  */
 record ClusterRedoCoordinator(
     Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {

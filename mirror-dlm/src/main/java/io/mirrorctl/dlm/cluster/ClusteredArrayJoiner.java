@@ -177,8 +177,7 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace and waits until the node has left, because this incarnation may join
-   * again.
+   * Leaves the lockspace. This method waits until the departure is complete, because the same incarnation of the node may join again.
    */
   private void leave() {
     try {
@@ -422,9 +421,7 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have
-   * completed writes after its lease expired. Late writes may have overwritten newer bitmap slots
-   * and superblocks. The state that the other nodes hold in memory is authoritative.
+   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have completed writes after its lease expired. Writes that completed after the lease expired may have overwritten newer bitmap slots and superblocks. The other nodes still have the correct metadata in memory.
    */
   private void repairMetadata(
       DlmClusterPort port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)

@@ -16,10 +16,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Determines why no in-sync member could execute a client's request on this node. If this node has
- * lost its paths to the disks, the node abandons the array. If requests to the members hang on this
- * node, the array cannot be abandoned until all requests have returned, and the node halts after 35
- * s.
+ * Determines why no in-sync member could execute a client's request on this node. If this node has lost its paths to the disks, the node abandons the array. The node can abandon the array only after all its requests to the members have returned. If requests to the members hang, the node halts after 35 s.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -82,7 +79,9 @@ final class DiskPathFailureDiagnoser {
     return paths.isLost();
   }
 
-  /** Determines which nodes may be able to execute the requests that failed before this call. */
+  /**
+   * Determines whether this node, another node or no node may be able to execute the failed requests. The result covers the requests that failed before this call.
+   */
   CompletableFuture<Outlook> diagnose() {
     if (!paths.areChecked() || isLost()) {
       return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
@@ -154,8 +153,7 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. Returns the future of the queued probe if the queued probe can
-   * reuse the result.
+   * Records the end of a probe. If another probe is queued and can reuse this result, returns that probe's future.
    */
   private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
     busy = false;
@@ -196,10 +194,7 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Returns whether clients should retry requests that failed during a brief disk outage. Retries
-   * are allowed for only a minute. Without this limit, a request that causes the outage would be
-   * retried forever. After a minute without retries, a new failure is assumed to have a different
-   * cause.
+   * Returns whether clients should retry requests that failed during a brief disk outage. Retries are allowed for only a minute. Without a time limit, a request that itself causes the outage would be retried forever. After a minute without retries, a new failure is assumed to have a different cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -226,7 +221,7 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * The assessment of which nodes may be able to execute a request that has failed on this node.
+   * The prospects of a request that has failed on this node. Each constant states which nodes may still be able to execute the request.
    */
   enum Outlook {
     /** No node can execute the request, because the disks have responded and rejected it. */
@@ -237,8 +232,7 @@ final class DiskPathFailureDiagnoser {
      */
     LATER,
     /**
-     * This node or another node may execute the request if it is retried. The paths were lost
-     * briefly, or the cause could not be determined.
+     * A retry of the request may succeed, on this node or on another node. Either the paths to the disks were lost only briefly, or the cause of the failure is unknown.
      */
     AGAIN,
     /**

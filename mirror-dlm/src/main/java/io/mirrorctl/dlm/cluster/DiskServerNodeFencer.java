@@ -78,11 +78,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences an incarnation of a node. After this call, each disk starts rejecting the fenced node's
-   * requests before executing any further request from this node.
-   *
-   * @throws IOException if the fence is not yet guaranteed on every disk; the message names the
-   *     affected disks
+   * Fences an incarnation of a node. Each disk applies the fence before it executes any request that this node sends after the call. A disk that has applied the fence rejects the fenced node's requests.
+   * @throws IOException if the fence is not yet guaranteed on every disk; the message names the affected disks
    */
   void fence(Incarnation victim) throws IOException {
     fence(Map.of(victim.node(), victim.number()), victim.toString());
@@ -111,9 +108,7 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences every node incarnation that has ended, including those that were fenced before. A disk
-   * may have been unreachable during the original fence, and the node responsible for the retry may
-   * have left the cluster.
+   * Fences every node incarnation that has ended, including those that were fenced before. An earlier fence may have missed an unreachable disk, and the node that should retry that fence may have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -24,8 +24,7 @@ import java.util.Set;
  */
 final class DlmClusterPort implements ClusterPort {
   /**
-   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area
-   * omit it.
+   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area omit this setting.
    */
   static final String REDO = "atomic writes";
 
@@ -94,8 +93,7 @@ final class DlmClusterPort implements ClusterPort {
   }
 
   /**
-   * Returns the slots of the other nodes. The result includes the slots of nodes that are about to
-   * use the array, unless this node holds the array's token.
+   * Returns the slots of the other nodes. If this node does not hold the array's token lock, the result also covers nodes that are about to use the array.
    */
   @Override
   public Set<Integer> otherSlots() {

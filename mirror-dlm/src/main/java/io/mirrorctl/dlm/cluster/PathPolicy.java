@@ -18,7 +18,9 @@ public record PathPolicy(boolean leaves, Duration limit) {
 
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
-  /** The node stops using the array if another node can reach the member. */
+  /**
+   * The policy under which a node stops using the array if it loses a member that another node can still reach.
+   */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /** The member is failed on all nodes, as md does. */

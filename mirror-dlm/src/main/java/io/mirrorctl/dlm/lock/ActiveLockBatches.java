@@ -112,8 +112,7 @@ final class ActiveLockBatches {
   }
 
   /**
-   * Ends each batch of lock operations as soon as the batch's in-flight commit has completed. Calls
-   * {@code then} when no batch is left.
+   * Ends each batch of lock operations as soon as its current commit has completed. The {@code then} callback runs after the last batch has ended.
    */
   void abandon(LockOutcome with, Runnable then) {
     List.copyOf(runs).forEach(run -> run.abandon(with));

@@ -27,26 +27,25 @@ final class CachedExclusiveLockGrant {
 
   private final HeldLock lock;
 
-  /** The ID of the request by which the lock was last granted. */
+  /**
+   * The ID of the request that last obtained the lock.
+   */
   private long request;
 
   /**
-   * The version that the lock record had just after this node released its exclusive (EX) lock.
-   * {@code releasedMillis} holds the time of the release.
+   * The version of the lock record just after this node released its exclusive (EX) lock. The field {@code releasedMillis} holds the time of the release.
    */
   private long releasedVersion = NEVER;
 
   private long releasedMillis;
 
   /**
-   * The version that the lock record had just after this node last obtained a grant or gave up a
-   * cached grant.
+   * The version of the lock record just after this node's latest change of the grant. A change of the grant means that this node obtained a grant or gave up a cached one.
    */
   private long version = NEVER;
 
   /**
-   * The version of the lock record after this node's last commit. The version is recorded only if
-   * the commit's response arrived and the commit granted nothing to other nodes.
+   * The version of the lock record after this node's last commit. The version is recorded only if the commit was confirmed and granted no lock to another node.
    */
   private long written = NEVER;
 
@@ -88,8 +87,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Closes the cache because the next request will use the stored lock record. The lock cannot be
-   * converted locally until the next request has reached the event loop.
+   * Closes the cache because the next request will use the stored lock record. Local conversions of the lock are disabled until the event loop receives the next request.
    */
   synchronized void leave() {
     left++;
@@ -97,8 +95,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that a request has reached the event loop. An earlier call to {@link #leave} announced
-   * the request.
+   * Records that a request has reached the event loop. The request must have been announced earlier by a call to {@link #leave}.
    */
   synchronized void arrived() {
     left--;
@@ -174,7 +171,9 @@ final class CachedExclusiveLockGrant {
         .isPresent();
   }
 
-  /** Returns whether all other nodes hold at most NL. */
+  /**
+   * Returns whether no other node holds the lock in a mode stronger than NL.
+   */
   private boolean isAlone(LockRecord record) {
     return record.entries().stream()
         .filter(entry -> !entry.owner().equals(lock.owner()))
@@ -186,21 +185,21 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether the lock's current or pending acquisition is a quick reacquisition. That means
-   * that this node released the lock recently, and no other node has held the lock since.
+   * Returns whether the lock's current or pending acquisition is a quick reacquisition. In a quick reacquisition, this node takes a lock that it released recently and that no other node has held since.
    */
   boolean isReacquired() {
     return again;
   }
 
-  /** Returns whether {@link #isReacquired} would be true if EX were granted now. */
+  /**
+   * Predicts the result of {@link #isReacquired}, assuming that the lock is granted in EX mode now.
+   */
   boolean wouldBeReacquired(LockRecord record, int now) {
     return isExclusive(record) ? again : isWithinReuseWindow(now);
   }
 
   /**
-   * Records that a commit by this node has given up the cached grant, or has marked the lock as in
-   * use.
+   * Records that this node has committed a change that either released the cached grant or marked the lock as in use.
    */
   void recordReturned() {
     releasedVersion = NEVER;

@@ -15,8 +15,7 @@ public sealed interface JoinOutcome {
   record Full(int members, int needTakeover) implements JoinOutcome {}
 
   /**
-   * A setting of this node differs from the same setting of the existing members. A value is empty
-   * if the setting is absent.
+   * This node and the existing members have different values for a setting. If one side lacks the setting, its value is an empty string.
    */
   record Mismatch(String parameter, String ours, String theirs) implements JoinOutcome {}
 

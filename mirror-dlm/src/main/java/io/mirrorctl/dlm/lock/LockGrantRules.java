@@ -95,8 +95,7 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether a conversion between the given modes writes the value block supplied with the
-   * request, according to the DLM's table.
+   * Returns whether converting a lock between the given modes writes the request's value block. The result follows the DLM's table of conversions.
    */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
@@ -210,8 +209,7 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether the held mode blocks another owner's queued conversion. A holder that blocks a
-   * queued conversion would deadlock if it queued its own conversion behind the blocked one.
+   * Returns whether the held mode blocks a conversion that another owner has queued. If the holder queued its own conversion behind a conversion that it blocks, the two owners would deadlock.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

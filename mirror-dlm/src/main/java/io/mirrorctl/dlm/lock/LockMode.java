@@ -3,12 +3,14 @@ package io.mirrorctl.dlm.lock;
 import java.util.stream.Stream;
 
 /**
- * The six lock modes of the Linux DLM, weakest first, with its compatibility matrix.
+ * The six lock modes of the Linux DLM, from weakest to strongest, and their compatibility matrix.
  *
- * <p>Source: the DLM's {@code __dlm_compat_matrix}. The table is reproduced in the module's test.
+ * <p>Source: the DLM's {@code __dlm_compat_matrix}. This module's test contains a copy of the DLM's compatibility matrix.
  */
 public enum LockMode {
-  /** Null: keeps the resource and its value block alive, and conflicts with no mode. */
+  /**
+   * The null mode, which conflicts with no other mode. A lock in this mode keeps the resource and its value block alive.
+   */
   NL(1 << 0, 0b111111),
   /** Concurrent read: conflicts only with EX. */
   CR(1 << 1, 0b011111),
@@ -45,7 +47,9 @@ public enum LockMode {
     return (compatible & other.bit) != 0;
   }
 
-  /** Returns whether this mode excludes every mode that {@code other} excludes. */
+  /**
+   * Returns whether this mode is at least as restrictive as {@code other}. A mode is at least as restrictive if it conflicts with every mode that conflicts with {@code other}.
+   */
   public boolean includes(LockMode other) {
     return (compatible & ~other.compatible) == 0;
   }

@@ -18,23 +18,11 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
- * the cleaner deletes records that carry no information. The cleaner also recreates a record if its
- * version is close to overflowing. Each record is cleaned by the member that used it last, after a
- * delay and in batches. The member in the first slot checks all records once, on behalf of members
- * that could not clean their own records.
+ * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}), the cleaner deletes records that carry no information. The cleaner also recreates a record if its version is close to overflowing. Each record is cleaned by the member that used it last, after a delay and in batches. The member in the first slot checks all records once, on behalf of members that could not clean their own records.
  *
- * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also
- * changes the view and the grant number base ({@link GrantNumberBaseCodec}). Every lock commit
- * checks the version of the view. A change of the grant number base tells all members that their
- * cached records may be copies of deleted records. The cleaner deletes records only if every member
- * supports deletions ({@link Standing#awareness}). If a member that does not support deletions
- * joins later, its grant numbers may be lower than earlier numbers.
+ * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also changes the view and the base value for grant numbers ({@link GrantNumberBaseCodec}). Every lock commit checks the version of the view. When the base value changes, all members learn that records in their caches may have been deleted. The cleaner deletes records only if every member supports deletions ({@link Standing#awareness}). A member without support for deletions may still join later, and its grant numbers may then be lower than earlier ones.
  *
- * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A temporary tombstone for each deleted record would make it less likely that a commit
- * mistakes a recreated record for the original. A tombstone would not eliminate the risk, because a
- * member may be paused for longer than the tombstone exists.
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the original. Temporary tombstones would reduce the risk of mistaking a recreated record for the original. A tombstone would not eliminate the risk, because a paused member may resume after the tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -49,8 +37,7 @@ final class LockRecordCleaner {
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * The size of the range of grant numbers that is reserved for local grants of cached locks. Local
-   * grants need their own numbers because they happen without a commit.
+   * How many grant numbers are reserved for local grants of cached locks. Local grants need their own numbers because they happen without a commit.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
@@ -62,9 +49,7 @@ final class LockRecordCleaner {
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, per member: the actual delay is this value
-   * times the number of members. This delay is shorter than the delay between cleanups, because a
-   * program is waiting for the reservation.
+   * The delay between two reservations of grant numbers, which is multiplied by the number of members. This delay is shorter than the delay between cleanups, because a program is waiting for the grant numbers.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -77,9 +62,7 @@ final class LockRecordCleaner {
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
-   * The resources whose records were rewritten during a cleanup pass that was examining them. The
-   * cleanup pass may have read an outdated record, so the following pass examines these resources
-   * again.
+   * The resources whose records were rewritten while a cleanup pass was examining them. The next pass examines these resources again, because the current pass may have read outdated records.
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
@@ -132,16 +115,14 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Returns whether all members are known to add the grant number base ({@link
-   * GrantNumberBaseCodec}) to their grant numbers.
+   * Returns whether all members are known to support the base offset for grant numbers ({@link GrantNumberBaseCodec}). A member that supports the base offset adds it to each grant number.
    */
   boolean allMembersUseNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
 
   /**
-   * Reserves a range of grant numbers as soon as possible. After the reservation, each lock holder
-   * can use the numbers between its own last grant and the next grant to another node.
+   * Reserves a range of grant numbers as soon as possible. The reservation gives each lock holder a range of numbers to use. A holder's range starts after its own last grant and ends before the next grant to another node.
    */
   void reserveNumbers() {
     if (!reservationRequested && last.isEmpty()) {
@@ -169,7 +150,9 @@ final class LockRecordCleaner {
     arm(Duration.ZERO);
   }
 
-  /** Deletes the records that this node used last, if possible, and then runs the continuation. */
+  /**
+   * Tries to delete the lock records whose last user was this node, and then runs the given callback.
+   */
   void finish(Runnable then) {
     stop();
     all = false;

@@ -9,15 +9,12 @@ import io.mirrorctl.dlm.lock.LockRecord.State;
  */
 final class LockRequestIdFlags {
   /**
-   * The flag for a request whose EX grant may remain cached ({@link LockCache}) after the owner has
-   * released the lock. Another owner must queue for the lock to find out whether the lock is still
-   * in use.
+   * The flag that allows a request's EX grant to stay cached ({@link LockCache}) after the owner releases the lock. To find out whether a cached lock is still in use, another owner must queue a request for it.
    */
   private static final long MAY_BE_KEPT = 1L << 62;
 
   /**
-   * The flag for a request that does not wait. A request with this flag stays queued only until its
-   * owner learns that the lock is in use.
+   * The flag for a request that does not wait. If the lock is in use, a request with this flag leaves the queue as soon as the requester learns of the conflict.
    */
   private static final long DOES_NOT_WAIT = 1L << 61;
 
@@ -35,7 +32,9 @@ final class LockRequestIdFlags {
     return (request & DOES_NOT_WAIT) != 0;
   }
 
-  /** Returns whether the entry holds the lock in EX mode but may only be caching the lock. */
+  /**
+   * Returns whether the entry's EX lock may be merely cached rather than in use.
+   */
   static boolean mayBeUnused(Entry entry) {
     return (entry.request() & MAY_BE_KEPT) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));

@@ -43,7 +43,9 @@ final class LockTableReader {
         .thenApply(view -> view.orElseThrow().toView());
   }
 
-  /** Reads one resource. The result is empty if its record has been deleted in the meantime. */
+  /**
+   * Reads one resource. The result is empty if the resource's record has been deleted in the meantime.
+   */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
     return CachedStoreEntry.once(store, paths.resource(name), LockRecordCodec::decode)
         .thenApply(found -> found.map(record -> describe(name, record)));

@@ -78,9 +78,7 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the view that results from the join. If the join is refused, the store must first
-   * confirm that the cached view is current. With a stale view, this node could be refused because
-   * of a member that has already left.
+   * Returns the view that results from the join. A refusal of the join is final only after the store has confirmed that the cached view is current. With a stale view, this node could be refused because of a member that has already left.
    */
   private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -103,9 +101,7 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
-   * a takeover, no member is left to perform one, so this node gets slot 0. In that case, this node
-   * inherits the unfinished work of the slot's previous member.
+   * Returns the slot to join, which is normally the lowest free slot. If every slot is waiting for a takeover, this node gets slot 0, because no member is left to take over. A node that joins a slot before its takeover inherits the unfinished work of the previous member.
    */
   private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
     OptionalInt free = now.lowestFree();

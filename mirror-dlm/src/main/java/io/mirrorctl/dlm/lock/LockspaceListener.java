@@ -10,10 +10,7 @@ package io.mirrorctl.dlm.lock;
  */
 public interface LockspaceListener {
   /**
-   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
-   * called. If the result is false and no slot is free, a joining node reuses the slot that has
-   * waited longest for a takeover. This method is called once, during the join. The default
-   * implementation returns true if {@link #slot} is overridden.
+   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is called. If the slots of dead members are not reserved, a joining node may reuse one when no other slot is free. The joining node picks the slot that has waited longest for a takeover. This method is called once, during the join. The default implementation returns true if {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {
@@ -51,7 +48,9 @@ public interface LockspaceListener {
    */
   default void left(int slot, int node, boolean needsTakeover, long generation) {}
 
-  /** Reports that a slot that was waiting for a takeover is now free. */
+  /**
+   * Reports that a slot is now free and no longer needs a takeover.
+   */
   default void freed(int slot, long generation) {}
 
   /**

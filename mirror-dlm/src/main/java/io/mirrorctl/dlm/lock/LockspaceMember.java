@@ -246,9 +246,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task on the event loop. If this member has left or halted, the task runs on the calling
-   * thread instead, because the event loop may be closed. A task for an ended member only reports
-   * an outcome.
+   * Runs a task on the event loop. If this member has left or halted, the task runs on the calling thread instead, because the event loop may be closed. Once the member has left or halted, a task does nothing but report an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -364,8 +362,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Converts the version of a lock record into the number of the grant that appears in that
-   * version.
+   * Returns the grant number that corresponds to the given version of a lock record.
    */
   long number(int version) {
     return follower.numbers().content() + EntryVersionArithmetic.changes(version);

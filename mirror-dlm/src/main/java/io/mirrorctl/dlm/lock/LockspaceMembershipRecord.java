@@ -68,8 +68,7 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns whether the lockspace has no live member. The settings of former members do not apply
-   * to a lockspace without live members.
+   * Returns whether the lockspace has no live member. Once no live member remains, the settings of the former members no longer apply.
    */
   boolean isDeserted(LongPredicate isGone) {
     return slots.stream()

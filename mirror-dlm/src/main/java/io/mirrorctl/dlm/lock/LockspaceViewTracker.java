@@ -19,8 +19,7 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The view version for which the grant number base was cached. Grant numbers are computed from
-   * this base, which changes only when the view changes.
+   * The version of the lockspace view at the time when the base for grant numbers was cached. Grant numbers are computed from a base value, which changes only when the view changes.
    */
   private long numbersOf = UNKNOWN;
 
@@ -58,8 +57,7 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Returns whether the lockspace's state is settled. The state is settled if this node knows the
-   * view and the base for grant numbers, and no member's locks are being purged.
+   * Returns whether the lockspace's state is settled. The state is settled when two conditions hold. First, this node knows the view and the base from which grant numbers are computed. Second, no member's locks are being purged.
    */
   boolean isSettled() {
     return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();

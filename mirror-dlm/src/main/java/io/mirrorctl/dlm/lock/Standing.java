@@ -33,9 +33,7 @@ public interface Standing {
   Set<Long> view();
 
   /**
-   * Returns the lowest incarnation number that was still unassigned in the cluster view that {@link
-   * #view} returns. Incarnations from this number upward belong to nodes that joined after that
-   * view, not to former members.
+   * Returns the next unassigned incarnation number, as of the cluster view that {@link #view} returns. An incarnation at or above this number is not a former member; it joined after the view was created.
    */
   long nextIncarnation();
 
@@ -56,9 +54,7 @@ public interface Standing {
   }
 
   /**
-   * Returns the path of a capability entry in the store. The entry shows that the given incarnation
-   * can handle lock records being deleted and recreated. The entry exists only for the duration of
-   * that incarnation's session. Returns empty if the path cannot be determined.
+   * Returns the path of a capability entry in the store. The entry shows that the given incarnation supports the deletion and recreation of lock records. The entry exists only as long as the incarnation's session does. Returns empty if the path cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();

@@ -70,8 +70,7 @@ final class WithdrawableLockRequest<T> {
   }
 
   /**
-   * Returns whether the step releases or downgrades a lock. Such a step is never cancelled, because
-   * cancelling it would leave the lock held.
+   * Returns whether the step releases or downgrades a lock. A release or downgrade is never cancelled, because the lock would then stay held.
    */
   private boolean isRelease(Step step) {
     LockMode held = before.get(step.lock());

@@ -45,9 +45,7 @@ public interface Arbiter {
   }
 
   /**
-   * Returns an arbiter that returns true on every node, so that the first node to answer becomes
-   * the winner. This policy is safe because only one majority of the ZooKeeper servers can exist,
-   * and every node with a live session can reach that majority.
+   * Returns an arbiter that approves every node, so that the first node to answer wins. This policy is safe because the ZooKeeper servers can form only one majority, and every node with a live session can reach it.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

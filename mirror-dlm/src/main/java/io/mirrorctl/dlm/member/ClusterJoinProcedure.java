@@ -51,8 +51,7 @@ final class ClusterJoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt only updated the view. The update records the nodes that can no longer write, as
-     * confirmed by this node.
+     * The attempt only updated the view. The updated view records which nodes this node has confirmed to be unable to write.
      */
     record Marked() implements Step {}
 

@@ -110,8 +110,7 @@ record ClusterView(
   }
 
   /**
-   * Returns whether the arbitration winner was carried over from the previous regroup. No arbiter
-   * is consulted if the winner was carried over.
+   * Returns whether the arbitration winner was carried over from the previous regroup. A regroup that already has a winner does not consult the arbiter again.
    */
   boolean isWonBefore() {
     return arbitrationWinner()

@@ -48,8 +48,7 @@ final class ClusterViewStore {
     record Done<R>(R answer) implements Outcome<R> {}
 
     /**
-     * The outcome when a precondition of the commit failed, so that nothing was changed. {@code
-     * guard} is the operation that failed.
+     * The outcome of a commit that changed nothing because a precondition failed. The {@code guard} field holds the operation that failed.
      */
     record Refused<R>(StoreOp guard) implements Outcome<R> {}
 

@@ -42,9 +42,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under
-   * the previous view until the regroup is restarted. A regroup may be postponed only if the view
-   * has not {@link ClusterView#reached} a stage after HOLD.
+   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under the previous view until the regroup is restarted. A regroup cannot be postponed once it has advanced past the HOLD stage; see {@link ClusterView#reached}.
    */
   static ClusterView postpone(ClusterView now, Set<Incarnation> quiet, String cause) {
     return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -215,9 +213,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Continues the regroup after a member has stopped taking part. The regroup restarts if some
-   * members may already have begun the SETTLE stage with the departed member still in their view.
-   * Without a restart, the members would disagree about who takes part in the SETTLE stage.
+   * Continues the regroup after a member has stopped taking part. The regroup restarts if some members may already have begun the SETTLE stage without knowing of the departure. Without a restart, the members would disagree about who takes part in the SETTLE stage.
    */
   private static ClusterView without(ClusterView next, String cause) {
     return switch (next.stage()) {
@@ -232,9 +228,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. If the two members have now
-   * reported each other and the arbiters have already been consulted, the arbiters are not
-   * consulted again.
+   * Records a member's report that it cannot reach another member. The arbiters are not consulted again if the opposite report exists and they have already been consulted.
    */
   static ClusterView accused(ClusterView now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -268,9 +262,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether the arbitration of this regroup went against the given member. The given member
-   * must have lost and another member must have won. In addition, the winner must have reported the
-   * loser as unreachable, or vice versa.
+   * Returns whether the given member lost the arbitration in the current regroup (the agreement on a new view). A member counts as the loser only if another member has won. In addition, either the winner or the loser must have reported the other as unreachable.
    */
   static boolean lostBy(ClusterView view, Incarnation who) {
     return view.arbitrate()
@@ -300,10 +292,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether an unreachable member has paused its I/O for good. The member can no longer
-   * renew its lease. The result is true if the member has confirmed the pause and has not been
-   * instructed to resume since. A paused member still writes during the SETTLE stage, and those
-   * writes count as I/O too.
+   * Returns whether an unreachable member has paused its I/O permanently. The member can no longer renew its lease. The result is true if the member has confirmed its pause and has received no later instruction to resume. During the SETTLE stage, even a paused member performs writes, which count as I/O.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {

@@ -58,7 +58,9 @@ public record Diagnostics(
       Agent fenceAgent,
       Agent arbiter) {}
 
-  /** Whether a member has a fence agent, or an arbiter. */
+  /**
+   * An indication of whether a member has a given kind of agent: a fence agent or an arbiter.
+   */
   public enum Agent {
     YES,
     NO,

@@ -70,8 +70,7 @@ record FencingPolicyChange(ClusterMember member, boolean required) {
   }
 
   /**
-   * Returns a refusal if any node has, or may have, a fence agent. Fencing stays required as long
-   * as any member has a fence agent.
+   * Refuses the policy change if any node has, or may have, a fence agent. The refusal is returned as the result. Fencing stays required as long as any member has a fence agent.
    */
   private Optional<ServiceResult> agents(ClusterView now) {
     PeerLiveness peers = member.link().peers();

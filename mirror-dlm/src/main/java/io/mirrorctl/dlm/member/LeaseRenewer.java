@@ -33,7 +33,9 @@ final class LeaseRenewer {
      */
     void renewed(DualClockTimestamp sent);
 
-    /** Called when the lease has expired. A later renewal may make it valid again. */
+    /**
+     * Called when the lease has expired. A later renewal may make the lease valid again.
+     */
     void leaseExpired();
 
     /**

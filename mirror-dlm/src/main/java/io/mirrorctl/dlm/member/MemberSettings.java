@@ -170,7 +170,9 @@ public record MemberSettings(
         fenceRetry);
   }
 
-  /** The settings that a copy can change, initialized with the values of this instance. */
+  /**
+   * A mutable copy of the settings, initialized with the values of the enclosing instance.
+   */
   private final class Draft {
     SortedMap<String, String> parameters = parameters();
     Heartbeat heartbeat = heartbeat();

@@ -35,8 +35,7 @@ public interface Membership extends AutoCloseable {
   /** Specifies whether an operator confirms that an ejected node can no longer write. */
   enum Vouch {
     /**
-     * The operator's confirmation replaces that of the fence agent. The cluster still waits for the
-     * node's lease to expire.
+     * The operator confirms that the node is fenced, so the fence agent does not have to. The cluster still waits for the node's lease to expire.
      */
     FENCED,
     /** The fence agent, if there is one, must confirm that the node is fenced. */
@@ -157,12 +156,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. If
-   * there is no owner, any member can assign ownership to itself or to another active member. Once
-   * there is an owner, only the owner can transfer ownership. If an arbitration takes place in a
-   * regroup during the request, only the winner of that arbitration can become the owner. A request
-   * that names a node other than the arbitration winner is rejected, and the result names the
-   * winner.
+   * Makes a node the quorum owner, which wins an arbitration in case of a tie. If there is no owner, any member can assign ownership to itself or to another active member. Once there is an owner, only the owner can transfer ownership. If a regroup runs an arbitration while this request is pending, only the winner of that arbitration can become the owner. In that case, a request for any other node is rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
@@ -180,8 +174,7 @@ public interface Membership extends AutoCloseable {
   Lease lease();
 
   /**
-   * Returns this node's membership status, for use by its lockspaces. Available only after the node
-   * has entered the view.
+   * Returns this node's membership status, for use by its lockspaces. The status is available only after the node has entered the cluster view.
    */
   Standing standing();
 

@@ -90,8 +90,7 @@ final class MembershipChangeStageRunner {
   }
 
   /**
-   * Returns a stage that completes, on any thread, when no {@link MembershipListener#settle}
-   * callback is running. Pausing I/O does not stop the I/O of that callback.
+   * Returns a stage that completes when no {@link MembershipListener#settle} callback is running. The stage may complete on any thread. A {@code settle} callback can still perform I/O while the node's other I/O is paused.
    */
   CompletionStage<Void> settled() {
     return settled;

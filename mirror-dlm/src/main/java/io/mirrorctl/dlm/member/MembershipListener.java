@@ -5,16 +5,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A listener through which an application receives the events of a node's cluster membership. The
- * listener is called on the membership's event loop and must not block. A callback must run slow
- * work on another thread, and may complete the returned {@code CompletionStage} from any thread.
- * Every member of the cluster receives the same events in the same order. No member enters the next
- * stage of a regroup until all members have completed the previous stage.
+ * A listener through which an application receives the events of a node's cluster membership. The listener is called on the membership's event loop and must not block. A callback must run slow work on another thread, and may complete the returned {@code CompletionStage} from any thread. Every member of the cluster receives the same events in the same order. During a regroup, all members complete each stage before any member enters the next.
  *
- * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with
- * {@link HaltCode#CALLBACK_FAILED}. A callback's failure does not halt the node if the regroup has
- * been restarted in the meantime ({@link #regroupRestarted}). A node that does not complete a stage
- * of a regroup in time is ejected.
+ * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with {@link HaltCode#CALLBACK_FAILED}. However, the failure is ignored if the regroup has restarted since the callback began ({@link #regroupRestarted}). A node is ejected if it takes too long to complete a stage of a regroup.
  */
 public interface MembershipListener {
 
@@ -52,7 +45,9 @@ public interface MembershipListener {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Resumes I/O. Called when there is no longer any reason to pause it. */
+  /**
+   * Resumes I/O. Called when there is no longer any reason to keep I/O paused.
+   */
   default CompletionStage<Void> resumeIo() {
     return CompletableFuture.completedFuture(null);
   }
@@ -75,24 +70,14 @@ public interface MembershipListener {
   }
 
   /**
-   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. Because it may write, the callback runs
-   * only when no other node can still write under an earlier view. If another node could still
-   * write, two superblocks with the same event count could differ.
+   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still paused, but this callback may write to shared disks. The callback therefore runs only after all other nodes have stopped writing under earlier membership views. If another node could still write, two superblocks with the same event count could differ.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * Called when the regroup has restarted with the given epoch. The call occurs if a stage callback
-   * is running on this node or has just finished. The stage callbacks are {@link #holdIo}, {@link
-   * #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup
-   * restarts when a node joins or goes down, so a callback that waits for another member may be
-   * waiting for a dead member. A waiting callback must complete immediately after a restart, either
-   * normally or exceptionally, because the next stage cannot begin before the callback completes.
-   * If the interrupted callback fails, the failure is ignored. After the restart, all stages are
-   * repeated.
+   * Called when the regroup has restarted with the given epoch. This method is called only if a stage callback is running on this node or has just finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup restarts when a node joins or goes down. At a restart, a callback may be waiting for a member that has died. After a restart, a waiting callback must complete immediately, either normally or exceptionally. The next stage cannot begin until the waiting callback has completed. If the interrupted callback fails, the failure is ignored. After the restart, all stages are repeated.
    */
   default void regroupRestarted(long epoch) {}
 

@@ -138,9 +138,7 @@ final class MembershipOperations {
   }
 
   /**
-   * Records the halt in the view, so that no other node has to wait for this node's lease to
-   * expire, and then ends the session. This method is called after a halt, once no I/O can take
-   * effect any more. The session ends even if the halt cannot be recorded.
+   * Records this node's halt in the view, and then ends the session. Once the halt is recorded, other nodes need not wait for this node's lease to expire. This method is called after a halt, when none of this node's I/O can still take effect. The session ends even if the halt cannot be recorded.
    */
   void recordHaltAndClose(MembershipSession link) {
     Incarnation self = member.self().orElseThrow();

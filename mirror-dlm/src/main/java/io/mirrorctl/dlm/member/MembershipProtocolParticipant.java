@@ -40,8 +40,7 @@ final class MembershipProtocolParticipant implements Standing {
   private Stage stage = Stage.STABLE;
 
   /**
-   * The members that have not completed the view's current stage, each with the time at which this
-   * node last saw the member make progress.
+   * The members that have not completed the current stage of the regroup. Each entry records when this node last saw the member make progress.
    */
   private final Map<Incarnation, PendingStage> pendingStages = new HashMap<>();
 
@@ -156,10 +155,7 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Ejects the members that were lagging when this node sent its latest acknowledged lease renewal.
-   * This method uses the renewal's send time, because all events up to that time have been
-   * delivered. If this node was paused, events after the send time may still be waiting in the
-   * loop's queue, behind the reply to the renewal.
+   * Ejects the members that are late with a lease renewal or with a stage of a regroup. Lateness is measured at the time when this node sent its own latest acknowledged renewal. This node has received all events that occurred before it sent the renewal. After a pause of this node, later events may still be queued in the event loop behind the renewal's reply.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = link.view().view();
@@ -203,8 +199,7 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Updates the recorded progress of each member. If a member made no progress in a regroup, a
-   * restart of that regroup does not reset the member's timer.
+   * Updates the recorded progress of each member. When a membership change (regroup) restarts, the timer keeps running for any member that has made no progress.
    */
   private void noteProgress(ClusterView newer, boolean sameEpoch) {
     long now = now();

@@ -41,11 +41,12 @@ record MembershipViewEntry(
      */
     QUIET,
     /**
-     * The member has announced that it has left permanently. The next regroup removes it from the
-     * view.
+     * The member has announced that it has left permanently. The next regroup removes the member from the view.
      */
     LEFT,
-    /** The member has departed as in {@link #LEFT}, but without cleaning up. */
+    /**
+     * The member has left permanently, like a member in the state {@link #LEFT}, but has not cleaned up.
+     */
     HALTED;
 
     String word() {

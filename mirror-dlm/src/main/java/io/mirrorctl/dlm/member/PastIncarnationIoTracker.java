@@ -43,8 +43,7 @@ public final class PastIncarnationIoTracker {
   }
 
   /**
-   * Returns a future that completes when the member has no more I/O in flight, or empty if the
-   * member is not an earlier incarnation from this process.
+   * Returns a future that completes when the cluster member has no more I/O in flight. Returns empty unless the member is an earlier incarnation that ran in this process.
    */
   synchronized Optional<CompletableFuture<Void>> end(MembershipViewEntry member) {
     return Optional.ofNullable(ends.get(new IncarnationKey(member.id(), member.session())));

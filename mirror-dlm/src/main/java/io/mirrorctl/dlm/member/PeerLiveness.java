@@ -14,18 +14,11 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A tracker of the members' liveness as seen by this node. The tracker records when each member
- * last renewed its lease. It also records which members can no longer renew because their session
- * has ended or they were ejected.
+ * A tracker of the members' liveness as seen by this node. The tracker records when each member last renewed its lease. The tracker also records which members can no longer renew their leases, because they have lost their session or were ejected.
  *
- * <p>A member always sends a renewal before this node is notified of that renewal. If this node
- * missed a renewal, the renewal was sent before this node connected or reconnected. Once {@link
- * #sinceRenewal} reaches the length of the lease, the lease has therefore expired according to any
- * accurate clock.
+ * <p>This node always learns of a lease renewal later than the member sent it. This node can miss only those renewals that were sent before it connected or reconnected. A member's lease has therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the lease duration.
  *
- * <p>The end of a session does not imply that the lease has expired. If a write arrives through a
- * ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper
- * leader may therefore end a session whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. If a write arrives through a ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper leader may therefore end a session whose lease is still valid.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -193,8 +186,7 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. A
-   * modified entry that cannot be decoded counts as an ejection.
+   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the entry has been modified and cannot be decoded, its owner counts as ejected.
    */
   static Optional<String> poison(String path, StoreEntry entry) {
     if (entry.version() == 0) {
@@ -226,10 +218,7 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. This method assumes an outage if this node or a third member has missed renewals since
-   * the given member last renewed. It also assumes an outage if this node has not seen the given
-   * member renew since this node joined or reconnected.
+   * Returns whether the given member may have been lost in an outage that also affected other nodes. This method assumes an outage if any other node, including this one, has missed lease renewals since the member's last renewal. An outage is also assumed if this node has seen no renewal by the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);
@@ -287,8 +276,7 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns the time since this node last saw the member renew its lease. If this node could have
-   * missed a later renewal, the time is measured from the last moment at which that was possible.
+   * Returns the time since this node last saw the member renew its lease. If this node may have missed a renewal, it assumes that the renewal happened as late as possible.
    */
   Duration sinceRenewal(Incarnation id) {
     return sinceRenewal(id, ticker.read());

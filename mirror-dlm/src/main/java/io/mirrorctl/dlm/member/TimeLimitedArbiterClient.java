@@ -77,8 +77,7 @@ final class TimeLimitedArbiterClient {
   }
 
   /**
-   * Handles a view change. Once a node has won the arbitration, ends the delay that gives the
-   * quorum owner a head start (the equaliser). Abandons the vote when the regroup restarts.
+   * Handles a view change. The quorum owner gets a head start in the arbitration through a delay (the equaliser). This method ends the delay as soon as a node has won the arbitration. If the regroup restarts, this method abandons the vote.
    */
   void viewChanged(ClusterView newer) {
     if (newer.epoch() != newest.epoch()) {

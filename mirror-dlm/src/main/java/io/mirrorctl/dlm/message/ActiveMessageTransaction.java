@@ -105,8 +105,7 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
   }
 
   /**
-   * Runs the task once the message locks are idle. The locks may still be busy because a message is
-   * reported as delivered before its locks are released.
+   * Runs the task once the message locks are idle. A message is reported as delivered before its locks are released, so the locks may still be busy with the previous message.
    */
   private void whenIdle(Runnable task) {
     if (busy) {

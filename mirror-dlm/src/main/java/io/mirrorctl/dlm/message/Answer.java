@@ -91,7 +91,7 @@ public sealed interface Answer {
   }
 
   /**
-   * Decodes an answer. An encoding that no version of mirrorctl produces is treated as a refusal.
+   * Decodes an answer. Malformed input is treated as a refusal.
    */
   static Answer decode(Bytes note) {
     if (note.size() == 0) {

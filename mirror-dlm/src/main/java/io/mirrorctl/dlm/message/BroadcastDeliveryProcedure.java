@@ -216,8 +216,7 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Ejects the members that refused a {@link Fact}, and runs {@code next} once those members are
-   * out of the lockspace.
+   * Ejects the members that refused a mandatory message (a {@link Fact}). Runs {@code next} once the ejected members have left the lockspace.
    */
   private void ejectAndAwait(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());

@@ -15,13 +15,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. The sender queues send requests. It acquires the {@code
- * token} lock, which serializes senders, for one request at a time.
+ * The sending side of a broadcast channel. The sender keeps a queue of requests to send. For one request at a time, the sender acquires the {@code token} lock, which keeps other nodes from sending.
  *
- * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. If
- * another sender may have died during a delivery, this node first checks the {@code message} lock
- * for a message that some members have not answered. This node completes an interrupted delivery
- * before it sends anything else. See docs/protocols/messages.md.
+ * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another sender may have died in the middle of a delivery, leaving a message that some members have not answered. If a delivery may have been interrupted, this node first looks for the unanswered message in the {@code message} lock. This node completes an interrupted delivery before it sends anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
@@ -33,8 +29,7 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether this node requested the {@code token} lock together with the message, so that one
-   * commit can both grant the lock and publish the message.
+   * Whether this node has combined its request for the {@code token} lock with the message. A combined request lets one commit both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -72,7 +67,9 @@ final class MessageSender {
     return holds;
   }
 
-  /** Returns whether the receiving side may request its locks. */
+  /**
+   * Returns whether this node's {@code MessageReceiver} may request its locks now.
+   */
   boolean allowsReceiving() {
     return !holds && !combinedRequestPending;
   }
@@ -123,8 +120,7 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a member. The dead member may have left a partly delivered message, unless
-   * this node definitely holds the {@code token} lock.
+   * Handles the death of a member. The member may have died in the middle of sending a message. This node can rule out a partly delivered message only if it is sure that it holds the {@code token} lock.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -140,7 +136,9 @@ final class MessageSender {
     rounds.gone(slot);
   }
 
-  /** Resumes sending after the receiving side has become idle. */
+  /**
+   * Resumes sending once this node has finished receiving messages.
+   */
   void armed() {
     whenArmed.ifPresent(task -> {
       whenArmed = Optional.empty();
@@ -201,8 +199,7 @@ final class MessageSender {
   }
 
   /**
-   * Requests the {@code token} lock and publishes the message in one batch. This common path takes
-   * a single commit if the lock is free.
+   * Requests the {@code token} lock and publishes the message in one batch. This method handles the common case, and needs only one commit if the lock is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
@@ -307,8 +304,7 @@ final class MessageSender {
   }
 
   /**
-   * Examines the value block of {@code message} and completes any partly delivered message.
-   *
+   * Examines the value block of the {@code message} lock, and finishes delivering any message that was only partly delivered.
    * @param exclusive whether this node holds the lock in EX mode rather than NL
    * @param joining whether this node was not a member when the value was written
    */

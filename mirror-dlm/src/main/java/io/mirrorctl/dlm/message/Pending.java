@@ -13,9 +13,7 @@ public final class Pending<T> {
   }
 
   /**
-   * Returns the outcome. On a channel from {@code LockManager}, cancelling this future or letting
-   * it time out has the same effect as {@link #cancel}. If a transaction has begun in the meantime,
-   * the cancellation or timeout also ends that transaction.
+   * Returns the outcome. If the channel comes from {@code LockManager}, cancelling this future or letting it time out is equivalent to calling {@link #cancel}. Cancelling the future or letting it time out also ends any transaction that has begun in the meantime.
    */
   public CompletableFuture<T> outcome() {
     return outcome;

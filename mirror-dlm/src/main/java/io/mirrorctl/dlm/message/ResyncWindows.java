@@ -51,9 +51,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given resync windows. The mask selects the parts of the last
-   * window, rounded outwards to whole granules (the sectors of one mask bit). The first window
-   * needs no mask, because an earlier announcement included its parts.
+   * Creates the announcement for the given resync windows. The announcement's bit mask shows which parts of the last window will be copied. Each part is rounded outwards to whole granules, where a granule is the range that one mask bit covers. The first window needs no mask, because an earlier announcement already described it.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();

@@ -24,12 +24,16 @@ record SequencedAcknowledgement(int sequence, Answer answer) {
         && note.buffer().order(ByteOrder.LITTLE_ENDIAN).getInt(0) == sequence;
   }
 
-  /** Decodes the answer from a note that is a reply. */
+  /**
+   * Decodes a receiver's answer from the note field of its lock entry. The note must be a reply to a message.
+   */
   static Answer answer(Bytes note) {
     return Answer.decode(Bytes.of(note.buffer().position(AT_ANSWER)));
   }
 
-  /** Returns the number of bytes in a note that are available for the answer. */
+  /**
+   * Returns the maximum size of an answer, which must fit into the note field of a lock request.
+   */
   static int maxAnswerBytes() {
     return LockRequest.NOTE_BYTES - AT_ANSWER;
   }

@@ -8,7 +8,9 @@ package io.mirrorctl.dlm.store;
  * version of -1 as "any version", which would make a conditional write unconditional.
  */
 public final class EntryVersionArithmetic {
-  /** The only value that is never the version of an entry. */
+  /**
+   * The value that stands for no version. This is the only value that an entry's version never takes.
+   */
   public static final int NONE = -1;
 
   /** The last version before the counter returns to 0. */

@@ -10,17 +10,11 @@ import org.apache.zookeeper.server.quorum.Vote;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A ZooKeeper server that abstains from leader elections if its data directory is empty, unless the
- * whole ensemble is new.
+ * A ZooKeeper server that abstains from leader elections if its data directory is empty, unless the whole ensemble is new.
  *
- * <p>A reinstalled server has lost the transactions that it acknowledged. If the reinstalled server
- * formed a majority with a lagging server, the ensemble would discard the lost transactions. A
- * server without data therefore abstains until it has synchronized with a leader that the other
- * servers elected.
+ * <p>A reinstalled server has lost the transactions that it acknowledged. If a reinstalled server and a lagging server formed a majority, the ensemble would lose acknowledged transactions. A server without data therefore abstains until the other servers have elected a leader and it has synchronized with that leader.
  *
- * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However,
- * ZooKeeper relies on the operator to say whether an ensemble is new. This class uses the elected
- * candidate's last transaction ID to infer whether the ensemble is new.
+ * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However, ZooKeeper relies on the operator to say whether an ensemble is new. This class infers whether the ensemble is new from the last transaction ID of the elected server.
  */
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final System.Logger LOG = DlmLogger.of(DataLossGuardedQuorumPeer.class);

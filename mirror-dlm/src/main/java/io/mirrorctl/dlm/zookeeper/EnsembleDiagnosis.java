@@ -239,8 +239,7 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Waits briefly for a TLS alert from the server before sending anything. If this node wrote
-   * first, the connection could break during the write and the alert could be lost.
+   * Waits briefly for a TLS alert from the server before sending anything. Sending data first could break the connection and lose the server's alert.
    */
   private static void awaitRefusal(SSLSocket socket) throws IOException {
     socket.setSoTimeout(REFUSAL_MILLIS);

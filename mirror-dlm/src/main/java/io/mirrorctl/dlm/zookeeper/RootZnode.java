@@ -64,8 +64,7 @@ record RootZnode(String path) {
   }
 
   /**
-   * Creates a znode and any missing ancestors. Existing ancestors are never accessed, because this
-   * user may lack permission for them.
+   * Creates a znode and any missing ancestors. This method never accesses an existing ancestor, because the ZooKeeper user may lack permission to do so.
    */
   private static void createWithParents(
       CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)

@@ -180,8 +180,7 @@ final class DemoSteps {
   }
 
   /**
-   * Waits for the takeover, and returns the time from the kill until the second node had taken over
-   * from the first.
+   * Waits until the second node has taken over from the first, and returns the time between the kill and the takeover.
    */
   long awaitTakeover() throws IOException, InterruptedException {
     long took;

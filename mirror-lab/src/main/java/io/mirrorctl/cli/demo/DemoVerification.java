@@ -6,10 +6,7 @@ import java.security.MessageDigest;
 import java.util.HexFormat;
 
 /**
- * The result of verifying a mirror whose data was being overwritten when the writer's node died.
- * Every acknowledged byte must be new, every byte that was never sent must be old, and each unit
- * that was in flight must be entirely old or entirely new.
- *
+ * The result of verifying a mirror after a node died while overwriting its data. Acknowledged writes must read back as new data, and ranges that were never sent must still hold the old data. Each unit that was in flight must be entirely old or entirely new.
  * @param sha256 the hash of all data that was read
  * @param wrongAt the offset of the first unit that violates these rules, or -1
  * @param unansweredNew the number of bytes that were in flight and are new

@@ -57,7 +57,9 @@ public abstract class FailoverTestClient implements AutoCloseable {
         });
   }
 
-  /** A connection to one incarnation of a node, or the equivalent of such a connection. */
+  /**
+   * A connection, or its equivalent, to one incarnation of a node.
+   */
   public interface Visit extends AutoCloseable {
     /**
      * Runs the client's workload. Returns false if the node failed, and true if the work is

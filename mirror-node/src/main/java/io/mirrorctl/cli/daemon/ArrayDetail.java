@@ -37,8 +37,7 @@ public record ArrayDetail(
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
 
   /**
-   * Converts a value from the current type to this deprecated type, which commands from the first
-   * release can read.
+   * Converts array details to this deprecated type, so that commands from the first release can read them.
    */
   public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail now) {
     return JsonMapper.shared().convertValue(now, ArrayDetail.class);

@@ -137,7 +137,9 @@ public record ClusterConfig(
     return name;
   }
 
-  /** Returns the heartbeat that approximates the configured session timeout. */
+  /**
+   * Returns the heartbeat settings that approximate the configured session timeout.
+   */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);
   }

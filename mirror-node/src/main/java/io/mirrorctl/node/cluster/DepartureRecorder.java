@@ -22,11 +22,7 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder of node departures. It stores when each node departed and whether the node died.
- * Operators need the departure times and causes. The record also keeps the number of a possibly
- * restarting node from being reassigned. The methods block. A failure to record a departure is
- * harmless: the node's number is reassigned sooner, and the node is not reported as missing.
- *
+ * A recorder that stores when each node left the cluster and whether the node died. Operators need the departure times and causes. A departed node may just be restarting, so its record also keeps its number reserved. The methods block. A failure to record a departure is harmless: the node's number is reassigned sooner, and the node is not reported as missing.
  * @param own the number of this node
  */
 record DepartureRecorder(Store store, int own, InstantSource clock) {
@@ -35,8 +31,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   private static final String WHAT = "the last-seen times of the nodes";
 
   /**
-   * Records the death of another node. Only one of the surviving nodes writes the record. Nodes
-   * that run earlier releases never write the record.
+   * Records the death of another node. Only one of the surviving nodes records the death. Nodes that run earlier releases never record deaths.
    */
   void died(Incarnation dead) {
     int number = dead.node();
@@ -84,7 +79,9 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
     }
   }
 
-  /** Stops expecting the return of a dead node. Returns false if its return was not expected. */
+  /**
+   * Stops expecting a dead node to return. The result is false if the cluster was not expecting the node to return.
+   */
   boolean clearLost(int number) throws IOException {
     boolean lost = seen(store).isLost(number);
     if (lost) {
@@ -93,7 +90,9 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
     return lost;
   }
 
-  /** Returns the nodes that have a name but are not in the cluster. */
+  /**
+   * Returns the nodes whose names are registered in the cluster but that are not currently members.
+   */
   static List<OfflineNode> away(Membership membership) throws IOException {
     Store store = membership.store();
     NodeNumberMap known = NodeNameCache.read(store, TIMEOUT);

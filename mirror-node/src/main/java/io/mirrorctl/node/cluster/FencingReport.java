@@ -42,7 +42,9 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
     return "required, " + who + warning().map(text -> "; " + text).orElse("");
   }
 
-  /** Returns a warning about nodes of the first release, if they might not wait for fencing. */
+  /**
+   * Returns a warning if nodes that run the first release of mirrorctl might not wait for fencing.
+   */
   Optional<String> warning() {
     return required && !unknown.isEmpty()
         ? Optional.of(

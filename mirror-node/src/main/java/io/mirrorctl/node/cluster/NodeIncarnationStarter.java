@@ -22,12 +22,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that starts the successive incarnations of this node. It also keeps the state that
- * outlasts an incarnation: the node's number and the names of all nodes. The caller that obtains an
- * incarnation is responsible for ending it.
+ * The component that starts the successive incarnations of this node. This class also keeps the node's number and the names of all nodes from one incarnation to the next. The caller that obtains an incarnation is responsible for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
- * the other methods are thread-safe.
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time; the other methods are thread-safe.
  */
 final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
@@ -50,8 +47,7 @@ final class NodeIncarnationStarter {
   private volatile int number;
 
   /**
-   * Whether this node may rejoin without asking the arbiter. False after a lost arbitration, until
-   * the arbiter lets this node join again.
+   * Whether this node may rejoin without asking the arbiter. The flag is false from the time that this node loses an arbitration until the arbiter lets it join again.
    */
   private boolean mayReturn = true;
 
@@ -197,9 +193,7 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Leaves the cluster cleanly, so that this node is not declared dead. The other nodes fence a
-   * dead node by the name that belongs to its number. This node's number may have been reassigned,
-   * so the fence could hit a different node.
+   * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the other nodes look up its name by its node number. This node's number may have been reassigned, so they could fence the wrong node.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = LeaveWatchdog.start(node, config.node(), env)) {

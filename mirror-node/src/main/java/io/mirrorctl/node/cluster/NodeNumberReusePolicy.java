@@ -70,8 +70,7 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns the best node number to reassign. Among the eligible numbers, this is the number of the
-   * node that has been offline longest.
+   * Returns the best node number to reassign. This method chooses the eligible number whose node has been offline longest.
    */
   Optional<Integer> longestOffline() {
     return known.names().keySet().stream()
@@ -81,7 +80,9 @@ record NodeNumberReusePolicy(
                 .thenComparing(Comparator.naturalOrder()));
   }
 
-  /** Returns a summary of why no number can be reassigned, such as {@code 63 are ..., 1 is ...}. */
+  /**
+   * Returns a summary of why no node number can be reassigned. The summary counts the node numbers for each reason, as in {@code 63 are ..., 1 is ...}.
+   */
   String obstacles() {
     return known.names().keySet().stream()
         .flatMap(number -> obstacle(number).stream())

@@ -183,7 +183,9 @@ public record NodeConfig(
     return changed(draft -> draft.nbd = List.of(addresses));
   }
 
-  /** Returns a copy with the arrays to assemble before the node starts serving. */
+  /**
+   * Returns a copy of this configuration with the given startup arrays. The node assembles the startup arrays before it starts serving.
+   */
   public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
     return changed(draft -> draft.arrays = List.of(wanted));
   }
@@ -207,14 +209,15 @@ public record NodeConfig(
   }
 
   /**
-   * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control
-   * socket}, {@code mirrorctl target} can create and change them.
+   * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control socket}, operators can create and change targets with {@code mirrorctl target}.
    */
   public NodeConfig withTargets(TargetConfig wanted) {
     return changed(draft -> draft.targets = wanted);
   }
 
-  /** Returns a copy that reports the given startup settings. */
+  /**
+   * Returns a copy with the given startup settings, for use in reports.
+   */
   public NodeConfig withSettings(Map<String, Object> told) {
     return changed(draft -> draft.settings = told);
   }

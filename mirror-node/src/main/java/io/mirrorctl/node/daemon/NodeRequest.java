@@ -128,7 +128,9 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("discover")
   record Discover() implements Query<KnownServerAddresses> {}
 
-  /** Stops an array. The response is sent when its disks are closed. */
+  /**
+   * Stops an array. The response is sent once the array's disks have been closed.
+   */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {
     public Stop {
@@ -209,8 +211,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Replaces the member {@code disk} with the disk {@code with}. The old member stays in use until
-   * the new disk has been rebuilt.
+   * Replaces a member with a new disk. The field {@code disk} names the old member, and the field {@code with} names the new disk. The old member stays in use until the new disk has been rebuilt.
    */
   @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
@@ -373,7 +374,9 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Controls resync, recovery, check and repair. Speeds are bytes per second, 0 for no maximum. */
+  /**
+   * Controls resync, recovery, check and repair. Speeds are in bytes per second, and a maximum of 0 means no limit.
+   */
   @JsonTypeName("sync")
   record Sync(
       String array,
@@ -448,8 +451,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Reports the running configuration as the keys and values of a configuration file. Nodes of the
-   * first release do not know this request.
+   * Reports the running configuration as the keys and values of a configuration file. Nodes that run the first release do not support this request.
    */
   @JsonTypeName("config")
   record Config() implements Query<Map<String, Object>> {}
@@ -642,7 +644,9 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Serves an array as a LUN again although its initiators' reservations have been lost. */
+  /**
+   * A request to serve an array as a LUN again, even though the LUN's reservations have been lost.
+   */
   @JsonTypeName("renew-lun")
   record RenewLun(String array) implements NodeRequest<Outcome> {
     public RenewLun {

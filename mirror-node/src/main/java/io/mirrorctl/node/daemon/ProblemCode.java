@@ -228,8 +228,7 @@ public enum ProblemCode {
       "No action is needed.");
 
   /**
-   * The nodes that can observe a problem. A node trusts its own observation over the reports of
-   * others.
+   * The set of nodes that can observe a problem. If a node can observe a problem itself, it trusts its own observation more than reports from other nodes.
    */
   public enum Scope {
     /** Only the affected node observes the problem. */

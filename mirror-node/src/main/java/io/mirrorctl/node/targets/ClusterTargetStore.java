@@ -353,9 +353,7 @@ public final class ClusterTargetStore implements TargetStore {
     }
 
     /**
-     * Prepares for a change to the record. This method reads the record's version if the cached
-     * version is not known to be current. The cached version then counts as stale until a change
-     * has succeeded.
+     * Prepares for a change to the record. This method reads the record's version if the cached version may be out of date. After this call, the cached version counts as stale until a change succeeds.
      */
     private void prepareChange() throws IOException {
       if (!known) {

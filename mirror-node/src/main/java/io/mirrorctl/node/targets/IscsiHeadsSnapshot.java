@@ -170,9 +170,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the next master of a LUN that has no master. The preferred head is chosen if it is
-   * eligible, and otherwise the first candidate.
-   *
+   * Chooses a new master for a LUN that has none. This method chooses the preferred head if it is eligible, and the first candidate if it is not.
    * @param byLink whether the other heads can reach the master only through an interlink
    */
   Optional<Head> successor(LunMasterAssignment roles, UUID array, boolean byLink) {

@@ -5,8 +5,7 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import java.util.stream.Stream;
 
 /**
- * The mode in which all heads of a cluster serve a target concurrently. Each LUN has one master
- * head, which initiators prefer. The mode determines what the other heads do.
+ * The ways in which the heads of a cluster can serve a target concurrently. Each LUN has one master head, which initiators prefer. The mode determines what the heads other than the master do.
  */
 public enum IscsiTargetMultipathMode {
   /**
@@ -19,8 +18,7 @@ public enum IscsiTargetMultipathMode {
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
   /**
-   * The heads other than the master report information about the LUN and allow initiators to
-   * reserve it.
+   * The mode in which non-master heads report information about the LUN and let initiators reserve it.
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),

@@ -56,9 +56,7 @@ public record LunLabel(
   }
 
   /**
-   * Returns the label that remains after an unmap. The owner field is set to "nobody", as earlier
-   * releases require. The name of the last owner is appended to the target field. Earlier releases
-   * ignore the target field of an unmapped label.
+   * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody", as earlier releases require. The name of the last owner is appended to the target field. Earlier releases ignore the target field of an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -67,7 +65,9 @@ public record LunLabel(
             NOBODY, target + " " + owner, lun, LunRecord.first(record.identity()), blocks, false);
   }
 
-  /** Returns the present or last mapping, or empty if an earlier release unmapped the LUN. */
+  /**
+   * Returns the LUN's current mapping, or its last mapping if the LUN is unmapped. The result is empty if an earlier release of mirrorctl unmapped the LUN.
+   */
   Optional<LunLabel> lastMapping() {
     if (!isUnmapped()) {
       return Optional.of(this);
@@ -86,8 +86,7 @@ public record LunLabel(
   }
 
   /**
-   * Encodes the block sizes and the stale flag as attribute bits. These fields are kept out of the
-   * label's text, because earlier releases would reject a text that contained them.
+   * Encodes the block sizes and the stale flag as attribute bits. The block sizes and the flag are not part of the label's text, because earlier releases would then reject the label.
    */
   public int attributes() {
     int sizes =

@@ -48,8 +48,7 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map}. An interrupted map leaves
-   * the LUN record behind, whereas an unmap removes the record.
+   * Returns whether a crash interrupted an earlier {@code target map} command. An interrupted {@code target map} command leaves the LUN record behind, whereas unmapping the LUN removes the record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(card -> !card.isUnmapped()).isPresent()
@@ -101,8 +100,7 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether this node or its cluster wrote the label. Node names are not unique, so the
-   * label of a standalone node counts only if its target name also matches.
+   * Returns whether this node or its cluster wrote the label. Node names are not unique, so a standalone node also requires the label's target name to match.
    */
   private boolean isOurs(LunLabel last) {
     return last.owner().equals(owner)
@@ -123,8 +121,7 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns the LUN number that the new LUN must keep, if any. The number comes from the label, and
-   * applies only if the label names the same target.
+   * Returns the LUN number that the new LUN must keep, if any. The number comes from the LUN label on the disks, and applies only if that label names the requested target.
    */
   OptionalInt number() {
     Optional<LunLabel> binding =
@@ -138,8 +135,7 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns the block sizes that the label records. A copied array keeps these sizes too, because
-   * its data depends on them.
+   * Returns the block sizes that are recorded in the label. A copy of an array keeps the original's block sizes, because the data depends on them.
    */
   Optional<LunLabel.Blocks> blocks() {
     return label.flatMap(LunLabel::blocks);

@@ -9,9 +9,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also
- * stops the LUN from using an array if the array's label names another node as the owner. This node
- * would not know the reservations that were made on the owning node.
+ * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also stops the LUN from using an array if the array's label names another node as the owner. Using another node's array would be unsafe, because this node does not know the reservations that initiators made there.
  *
  * <p>Threading: safe to call from any thread.
  */

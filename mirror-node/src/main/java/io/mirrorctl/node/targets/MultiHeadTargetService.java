@@ -64,9 +64,7 @@ public final class MultiHeadTargetService implements Closeable {
   private final InterlinkForwardingService link;
 
   /**
-   * The components of this head, which stop in reverse order. When this head stops, other heads
-   * first become the masters of its LUNs. The portals close after that handover. As the last step
-   * of a stop, the other heads learn that this head no longer has any arrays.
+   * The components of this head, which stop in reverse order. When this head stops, it first hands the master role for its LUNs over to other heads. The portals close after the LUNs have been handed over. Finally, the stopping head notifies the other heads that it no longer has any arrays.
    */
   private final IscsiTargetComponents components;
 
@@ -225,7 +223,9 @@ public final class MultiHeadTargetService implements Closeable {
         .toList();
   }
 
-  /** Returns the initiators at other heads that can reach a LUN's array only through this head. */
+  /**
+   * Returns the initiators that depend on this head to reach a LUN's array, although they are logged in to other heads.
+   */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =
         heads().all().values().stream()
@@ -349,8 +349,7 @@ public final class MultiHeadTargetService implements Closeable {
   // Heads
 
   /**
-   * Reads the entries that all heads have published so far. Does not read them if this head has
-   * lost its lease.
+   * Reads the entries that all heads have published so far. Does nothing if this head has lost its lease.
    */
   void catchUp() throws IOException {
     if (gates.hasLease()) {

@@ -47,9 +47,7 @@ public final class NodeTargetManager implements Closeable {
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
-   * A listener for initiator events that operators should know about. Each event has an initiator
-   * name and a message; the name followed by the message forms one sentence. After a flood of
-   * events, text such as "8 more" replaces the initiator's name.
+   * A listener for initiator events that operators should know about. Each event has an initiator name and a message. The message is worded to follow the initiator's name in a sentence. When many events are summarized in one report, a count such as "8 more" takes the place of the initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
    */
@@ -318,9 +316,7 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN. If
-   * only this node serves a target, the target's logical units make their arrays read-only
-   * themselves.
+   * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN. For a target that only this node serves, each logical unit makes its own array read-only.
    */
   private void claim() {
     var luns = new HashSet<UUID>();

@@ -37,8 +37,7 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * How long a change waits for another change on this node. The same timeout applies to changes on
-   * other nodes.
+   * How long a target change waits for another change on this node to finish. The timeout for waiting on another node's change has the same length.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -57,8 +56,7 @@ final class TargetChangeLock implements Closeable {
   private final ReentrantLock knownLockGuard = new ReentrantLock();
 
   /**
-   * Whether another head is waiting for this head to apply a change, and no local thread has
-   * started to apply the change yet.
+   * Whether another head has asked this head to apply a change. The flag is cleared when a local thread starts to apply the change.
    */
   private final AtomicBoolean releaseRequested = new AtomicBoolean();
 
@@ -138,9 +136,7 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock
-   * does not remain in that mode, even if the grant arrives late.
-   *
+   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock is not left in the requested mode, even if the grant arrives late.
    * @param before the mode in which the lock is currently held
    */
   static void take(Lock lock, LockMode mode, LockMode before, String what) throws IOException {
@@ -243,8 +239,7 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the changes of other heads. If another head makes a change after this call, that
-   * head waits until this lock is closed.
+   * Stops applying the changes of other heads. After this call, any other head that changes a target has to wait until this lock is closed.
    */
   void end() {
     closed = true;

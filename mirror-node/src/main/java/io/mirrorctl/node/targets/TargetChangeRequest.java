@@ -47,7 +47,9 @@ public sealed interface TargetChangeRequest {
       target = IscsiName.of(target);
     }
 
-    /** Creates a request for a target that one node at a time serves. */
+    /**
+     * Creates a request for a failover target, which is served by one node at a time.
+     */
     public Create(String target) {
       this(target, Optional.empty());
     }

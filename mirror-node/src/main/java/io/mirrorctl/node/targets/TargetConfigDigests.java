@@ -21,8 +21,7 @@ final class TargetConfigDigests {
   private TargetConfigDigests() {}
 
   /**
-   * Returns the targets whose configuration entry is unchanged on this node but differs from the
-   * entry on another node.
+   * Returns the targets that another node configures differently. A target is included only if its configuration entry on this node has not changed since the last start.
    */
   static Set<String> disputed(ClusterTargetStore shared, String node, List<WantedTarget> entries)
       throws IOException {

@@ -94,9 +94,7 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN can be served from its array when the array is running under the
-     * given name. If an array was assembled with {@code --readonly}, its data may be older than the
-     * data of the same array running under another name.
+     * Returns whether this LUN can be served from its array when the array is running under the given name. An array can run under two names, and an instance assembled with {@code --readonly} may have older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));

@@ -33,7 +33,9 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     /** A message followed by at least one byte of data. */
     LOADED,
     TEXT,
-    /** The {@link Region} to which the data belongs, followed by at least one byte of data. */
+    /**
+     * A payload that consists of a {@link Region} followed by at least one byte of that region's data.
+     */
     PIECE;
 
     boolean allows(int length) {

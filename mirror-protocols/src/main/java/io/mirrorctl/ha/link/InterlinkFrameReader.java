@@ -13,20 +13,15 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread that reads frames from an interlink. The reader also submits each group of incoming
- * commands itself, so that no other thread has to be woken. The reader does not wait for the
- * commands to complete, because measurements showed that waiting costs more system calls than it
- * saves.
+ * The thread that reads frames from an interlink. The reader thread also submits the incoming commands in groups, so that no other thread has to be woken. The reader does not wait for the commands to complete, because waiting increased the number of system calls in measurements.
  *
- * <p>A disk may block the reader during a submission. If the reader is blocked, {@link
- * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
+ * <p>A disk may block the reader thread while it submits commands. If the reader is blocked, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
- * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
- * #replaceIfBlocked}.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link #replaceIfBlocked}.
  */
 final class InterlinkFrameReader {
   /**
-   * The source of frames. Only the current reader calls its methods, except for {@link #failed}.
+   * The source of frames. All methods except {@link #failed} are called only by the current reader thread.
    */
   interface Source {
     /**
@@ -38,7 +33,9 @@ final class InterlinkFrameReader {
     /** Returns whether there is nothing more to read. */
     boolean hasEnded();
 
-    /** Reports a failure, after which the source must end. */
+    /**
+     * Reports a read failure. After a failure, the source of the frames must shut down.
+     */
     void failed(Throwable cause);
 
     /** Reports that reading has stopped. Called once. */
@@ -55,7 +52,9 @@ final class InterlinkFrameReader {
   /** The commands to start after the current read. Used by the reader thread. */
   private List<Consumer<Batch>> starts = new ArrayList<>();
 
-  /** The commands that the reader is submitting, unless another thread has taken over reading. */
+  /**
+   * The commands that the reader thread is currently submitting. This reference is cleared when another thread takes over reading.
+   */
   private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
       new AtomicReference<>();
 
@@ -126,8 +125,7 @@ final class InterlinkFrameReader {
   }
 
   /**
-   * Submits a group of commands. This method never throws, because another thread may have replaced
-   * this thread as the reader. Only the current reader may report that reading has stopped.
+   * Submits a group of commands. This method never throws an exception, because another thread may have taken over as the reader. Only the current reader thread may report that reading has stopped.
    */
   private void submit(List<Consumer<Batch>> together) {
     try {

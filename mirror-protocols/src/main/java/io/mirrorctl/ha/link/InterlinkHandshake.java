@@ -76,8 +76,7 @@ final class InterlinkHandshake {
   }
 
   /**
-   * Reads the other head's reply before the connection is closed. Closing earlier could prevent the
-   * other head from learning why it was refused.
+   * Reads the other head's reply before the connection is closed. If the connection were closed first, the other head might not learn why it was refused.
    */
   private void drainReply() {
     try {
@@ -163,19 +162,14 @@ final class InterlinkHandshake {
   }
 
   /**
-   * The first message that a head sends. It consists of {@code name=value} lines, starting with the
-   * protocol version.
-   *
+   * The first message that a head sends. The message consists of {@code name=value} lines, starting with the protocol version.
    * @param fields the fields in the order of the lines
    */
   record Hello(ImmutableMap<String, String> fields) {
     private static final String VERSION_FIELD = "interlink";
 
     /**
-     * The version of the interlink protocol, which is independent of the release. Heads with
-     * different protocol versions do not connect. To add a feature without changing the version,
-     * announce the feature in a field that earlier releases fill with zeroes. The READY message
-     * announces a feature in this way.
+     * The version of the interlink protocol, which is independent of the release. Heads with different protocol versions do not connect. To add a feature without changing the version, announce the feature in a field that earlier releases fill with zeroes. For example, the READY message announces a feature in a field that used to be zero.
      */
     private static final String VERSION = "2";
 
@@ -223,10 +217,8 @@ final class InterlinkHandshake {
     }
 
     /**
-     * Compares the received hello message with this one, which is the expected message.
-     *
-     * @return the first difference; the expected message's fields are checked before the received
-     *     message's fields
+     * Compares a received hello message with the expected message (this object).
+     * @return the first difference; the expected message's fields are checked before the received message's fields
      */
     Optional<Difference> firstDifference(Hello came) {
       return Sets.union(fields.keySet(), came.fields.keySet()).stream()

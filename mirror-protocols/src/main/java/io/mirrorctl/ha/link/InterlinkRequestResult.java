@@ -1,14 +1,15 @@
 package io.mirrorctl.ha.link;
 
-/** The outcome of a request to a {@link InterlinkSession}. */
+/**
+ * The outcome of a request to an {@link InterlinkSession}.
+ */
 public enum InterlinkRequestResult {
   /**
    * The transfer is in flight, and its {@link InterlinkSession.Completion} is called when it ends.
    */
   WAIT,
   /**
-   * The request succeeded. For a message, this means only that it is queued; only a response proves
-   * that it has arrived.
+   * The request succeeded. For a message, success means only that the message is queued. Only a response proves that a message has arrived.
    */
   SUCCESS,
   /**

@@ -144,8 +144,7 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether the export would survive a restart, and disconnects. Returns the reason
-   * if the export would not survive.
+   * Asks the server whether the export would survive a restart, and disconnects. If the export would be lost in a restart, returns the reason.
    */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -216,8 +215,7 @@ final class ClientHandshake {
   }
 
   /**
-   * Identifies a client that wants exclusive access to the disk. Only disk servers support this
-   * option.
+   * Identifies this client to the server as one that wants exclusive access to the disk. Only mirrorctl disk servers support this handshake option.
    */
   private void claim(DiskClientIdentity.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;

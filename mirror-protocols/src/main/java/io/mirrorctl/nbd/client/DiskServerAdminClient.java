@@ -111,10 +111,7 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /**
-   * Returns whether the server may be reachable again. After a server restart, the link may just be
-   * backing off before its next connection attempt. A server whose host name cannot be resolved
-   * counts as possibly reachable. Java caches a failed lookup for 10 s, and the lookup may have
-   * failed only because a container was restarting.
+   * Returns whether the server may be reachable again. A restarted server may already be up while the client is still waiting to reconnect. This method also returns true if the server's host name cannot be resolved. A name lookup may fail merely because a container is restarting, and Java caches the failure for 10 s.
    */
   private boolean mayBeReachable() {
     try {

@@ -30,9 +30,7 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The value that the link's reconnect counter had when the server last replied that it does not
-   * support shutdown polling. A server upgrade causes a reconnect, and the poller tries again after
-   * each reconnect.
+   * The link's reconnect count at the time when the server last rejected shutdown polling as unsupported. The poller tries again after each reconnect, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 

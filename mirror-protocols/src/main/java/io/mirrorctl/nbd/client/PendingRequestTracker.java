@@ -163,8 +163,7 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Completes the requests that were not allowed to be sent. Must be called without holding a lock,
-   * because their callbacks may acquire other locks.
+   * Completes the requests that were not allowed to be sent. The caller must not hold a lock, because the requests' callbacks may acquire other locks.
    */
   void completeForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
@@ -202,7 +201,9 @@ final class PendingRequestTracker {
     }
   }
 
-  /** Returns the number of unanswered requests, including announced requests. */
+  /**
+   * Returns the number of unanswered requests, including those that have been announced but not queued yet.
+   */
   int size() {
     lock.lock();
     try {
@@ -213,8 +214,7 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Returns the time at which the oldest request in flight was sent, or {@code otherwise} if none
-   * is in flight.
+   * Returns the send time of the oldest request in flight. If no request is in flight, returns the given default value.
    */
   long oldestNanos(long otherwise) {
     lock.lock();

@@ -23,9 +23,7 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * The number of reconnects that had occurred when the server last answered that it does not
-   * support the path check. A server upgrade causes a reconnect, so the path check is retried after
-   * a reconnect.
+   * The reconnect count at the time when the server last rejected the path check as unsupported. The path check is retried after each reconnect, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 

@@ -62,8 +62,7 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. When the client detects an unresponsive
-   * host early, the host must still get the full time to recover.
+   * Extends the time that requests wait during this outage. The extension gives an unresponsive host its full time to recover, even if the client detected the outage early.
    */
   void extend(Duration by) {
     extension = by;

@@ -32,7 +32,7 @@ final class UnflushedWrites {
   }
 
   /**
-   * Records the success of a flush that was sent after {@link #beforeFlush} returned {@code mark}.
+   * Records that a flush has succeeded. The {@code mark} argument is the value that {@link #beforeFlush} returned before the flush was sent.
    */
   void flushed(long mark) {
     covered.accumulateAndGet(mark, Math::max);

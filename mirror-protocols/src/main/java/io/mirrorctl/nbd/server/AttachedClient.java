@@ -51,8 +51,7 @@ final class AttachedClient {
   private boolean detached;
 
   /**
-   * The grace period of a disconnected client. Only the thread that has set {@link #taking} uses
-   * it.
+   * The grace period of a disconnected client. Only the thread that has set {@link #taking} may use this field.
    */
   private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
@@ -133,8 +132,7 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the name of the connected host. If that host is dead, its sessions are terminated a few
-   * seconds after this call.
+   * Returns the name of the connected host. If the connected host is dead, its sessions are terminated a few seconds after this call.
    */
   synchronized Optional<String> connected(Env env) {
     if (present == null) {

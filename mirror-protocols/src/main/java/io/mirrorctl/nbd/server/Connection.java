@@ -39,8 +39,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
   private @Nullable ByteBuffer inputMemory;
 
   /**
-   * The export that this connection's client may write to, or null if the client only reads. This
-   * connection has acquired the writer lock of that export. Only one thread uses this field.
+   * The export that this connection's client may write to, or null if the client only reads. If this field is set, the connection has acquired the export's writer lock. Only one thread uses this field.
    */
   private @Nullable Export written;
 

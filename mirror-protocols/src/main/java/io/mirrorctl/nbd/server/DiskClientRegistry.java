@@ -26,7 +26,7 @@ final class DiskClientRegistry<S> {
   record Present<S>(S connection, DiskClientIdentity client) {}
 
   /**
-   * Registers a connection. Its requests may reach the disk until it is {@link #remove removed}.
+   * Registers a connection. The connection's requests may reach the disk until {@link #remove} is called.
    */
   void add(S connection, DiskClientIdentity client, boolean writes) {
     users.put(connection, new User(client, writes));
@@ -55,9 +55,7 @@ final class DiskClientRegistry<S> {
   }
 
   /**
-   * Returns the other writer, if any, that may have changed the disk during the absence of a
-   * reconnecting client. If another client may have written, the reconnecting client has a stale
-   * view of the disk and must not base writes on that view.
+   * Returns the writer, if any, that may have changed the disk while the given client was disconnected. After another client's writes, a reconnecting client has a stale view of the disk and must not base writes on it.
    */
   Optional<DiskClientIdentity> successorOf(DiskClientIdentity client) {
     boolean returns = client instanceof DiskClientIdentity.Single single && single.returns();

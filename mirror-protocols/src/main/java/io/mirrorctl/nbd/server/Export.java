@@ -20,15 +20,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that reconnects after losing its connection must not race with its own earlier
- * writes. A new session is therefore admitted only under two conditions. First, no closed session
- * may have a write in flight. Second, the server must know that every other session was still open
- * when the new client connected. If clients identify themselves, the sessions of other clients are
- * ignored.
+ * <p>A client that reconnects after losing its connection must not race with its own earlier writes. The server therefore admits a new session only when no closed session has a write in flight. The server must also know that every other session was still open when the new client connected. If clients identify themselves, the server checks only the sessions of the same client.
  *
- * <p>A client that reconnects without a {@linkplain SessionId session ID} is not protected if a
- * host or network failure hid its disconnect from the server. After an unseen disconnect, the old
- * session appears idle until the keepalive timeout closes it.
+ * <p>A host or network failure can hide a client's disconnect from the server. After a hidden disconnect, the old session appears idle until the keepalive timeout closes it. If the client then reconnects without a {@linkplain SessionId session ID}, it may race with its earlier writes.
  *
  * <p>Threading: thread-safe.
  */
@@ -278,8 +272,7 @@ final class Export {
   }
 
   /**
-   * Returns the sessions that are still running although their clients may have disconnected by the
-   * given time.
+   * Returns the running sessions whose clients may have disconnected by the given time.
    */
   private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
       throws InterruptedException {

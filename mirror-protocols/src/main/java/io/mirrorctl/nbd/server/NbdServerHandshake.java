@@ -84,7 +84,7 @@ final class NbdServerHandshake {
   private Headers headers = Headers.SIMPLE;
 
   /**
-   * The name of the export for which the client selected base:allocation, as the client sent it.
+   * The export name that the client sent when it selected the base:allocation context.
    */
   private Optional<String> allocationOf = Optional.empty();
 
@@ -178,7 +178,9 @@ final class NbdServerHandshake {
     return tls.required() && !transport.isTls();
   }
 
-  /** Handles any option that can be answered with an error reply. */
+  /**
+   * Handles a handshake option for which the protocol allows an error reply.
+   */
   private Step option(int option, int length) throws IOException, InterruptedException {
     var replies = new OptionReplies(option);
     if (length > MAX_OPTION_BYTES) {
@@ -384,11 +386,7 @@ final class NbdServerHandshake {
   }
 
   /**
-   * Returns whether the server may offer multiple connections to a client with write access. A disk
-   * server does not offer multiple connections to an anonymous client, because the server cannot
-   * tell which connections belong to that client. A disk server does offer them to a node of an
-   * earlier release, which is anonymous but opens only one connection. A node of an earlier release
-   * would refuse to reconnect if the server stopped offering multiple connections.
+   * Returns whether the server may offer multiple connections to a client with write access. A disk server does not offer multiple connections to an anonymous client, because the server cannot tell which connections belong to that client. Nodes of earlier releases are anonymous, but they are still offered multiple connections because they open only one. A node of an earlier release would refuse to reconnect if the server stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;

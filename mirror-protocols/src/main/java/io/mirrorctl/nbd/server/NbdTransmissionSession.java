@@ -151,8 +151,7 @@ final class NbdTransmissionSession
   }
 
   /**
-   * Returns whether this session has the ID {@code last}, or is an earlier session of the same
-   * device on the client.
+   * Returns whether this session is the session {@code last} or an earlier session of the same client device.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

@@ -33,7 +33,9 @@ record Request(
     this(flags, type, cookie, offset, length, null, 0, null);
   }
 
-  /** Returns a copy that holds its payload and memory reservation, and is ready to be executed. */
+  /**
+   * Returns a copy of this request with its payload and reserved memory attached. The copy is ready to be executed.
+   */
   Request holding(@Nullable ByteBuffer data, int bytes) {
     return new Request(flags, type, cookie, offset, length, data, bytes, null);
   }

@@ -20,9 +20,7 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * The server side of TLS. The certificate files are reloaded when they change, so that certificates
- * can be renewed while the server runs. Unusable files are logged, and the last valid certificates
- * remain in use.
+ * The server side of TLS. The certificate files are reloaded when they change, so that certificates can be renewed while the server runs. If a changed file is unusable, the server logs the problem and keeps the last valid certificates.
  *
  * <p>Threading: thread-safe.
  */

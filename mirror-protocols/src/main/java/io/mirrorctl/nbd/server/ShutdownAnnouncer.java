@@ -25,8 +25,7 @@ final class ShutdownAnnouncer {
   private static final Duration POLL = Duration.ofSeconds(2);
 
   /**
-   * How long a client's vote remains valid. Votes expire because a client that has stopped polling
-   * may be on a dead host.
+   * How long a client's vote on a shutdown remains valid. Votes expire because a client may have stopped polling after its host died.
    */
   private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
 

@@ -19,8 +19,7 @@ public record ScsiResult(
   public static final ScsiResult GOOD = of(ScsiStatus.GOOD);
 
   /**
-   * The result of a command that was aborted through its own I_T nexus. No response is sent for
-   * such a command.
+   * The result of a command that was aborted through the same I_T nexus that sent it. The initiator gets no response to the aborted command.
    */
   public static final ScsiResult UNANSWERED = of(ScsiStatus.UNANSWERED);
 

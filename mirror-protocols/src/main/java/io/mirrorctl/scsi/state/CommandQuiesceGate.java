@@ -22,7 +22,9 @@ final class CommandQuiesceGate {
 
   private final Env env;
 
-  /** The lock for the two conditions. It guards no other state and is held only briefly. */
+  /**
+   * The lock for the two conditions. This lock guards no other state and is held only briefly.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition opened = lock.newCondition();
@@ -99,9 +101,7 @@ final class CommandQuiesceGate {
   }
 
   /**
-   * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. After a failed {@link #close}, this pause gives commands as much time to run
-   * as they spent blocked.
+   * Waits until no command is running or the drain timeout expires. New commands are admitted during the wait. A failed {@link #close} has blocked commands for some time, and this pause lets them run for an equal time.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();
@@ -121,7 +121,9 @@ final class CommandQuiesceGate {
     }
   }
 
-  /** Waits for a condition. Returns false if it still does not hold at the deadline. */
+  /**
+   * Waits for a condition. Returns false if the deadline passes before the condition holds.
+   */
   private boolean await(Condition condition, BooleanSupplier reached, long deadline)
       throws InterruptedException {
     lock.lock();

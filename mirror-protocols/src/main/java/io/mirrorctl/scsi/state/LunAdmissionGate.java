@@ -35,8 +35,7 @@ public interface LunAdmissionGate {
   boolean hasLease();
 
   /**
-   * Acquires the exclusive right to change the LUN record. Returns false if another head still has
-   * that right at the deadline.
+   * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes while another head still holds the right to change the record.
    */
   boolean takeTurn(long deadline) throws IOException, InterruptedException;
 
@@ -50,15 +49,12 @@ public interface LunAdmissionGate {
   boolean isSettled() throws IOException;
 
   /**
-   * Undoes {@link #takeExclusive}, but keeps the right to change the LUN record that {@link
-   * #takeTurn} acquired.
+   * Undoes {@link #takeExclusive}. The caller may still change the LUN record, because it keeps the right that {@link #takeTurn} granted.
    */
   void releaseExclusive() throws IOException;
 
   /**
-   * Releases the right to change the LUN record. All heads resume with this head's current version
-   * of the record.
-   *
+   * Releases the right to change the LUN record. All heads then resume work, using the version of the record that this head holds.
    * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
    */
   void endTurn(boolean exclusive) throws IOException;

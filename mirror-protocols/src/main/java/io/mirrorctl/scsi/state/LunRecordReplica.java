@@ -21,7 +21,7 @@ public final class LunRecordReplica {
     /** The record is not known yet, and no command is admitted. */
     WAITING,
     /**
-     * No head knows the record. Commands are admitted, but those that need the medium are refused.
+     * No head knows the record. The LUN still accepts commands, except those that need access to the medium.
      */
     LOST,
     KNOWN
@@ -104,8 +104,7 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Waits, without a timeout, until no command is running. No command is admitted until the copy is
-   * opened again.
+   * Waits, without a timeout, until no command is running. New commands are blocked until this replica is opened again.
    */
   public void drain() {
     boolean interrupted = false;
@@ -142,7 +141,9 @@ public final class LunRecordReplica {
     open();
   }
 
-  /** Marks the record as lost and admits commands. */
+  /**
+   * Marks the LUN record as lost, and starts admitting commands.
+   */
   public void markLost() {
     phase = Phase.LOST;
     open();
@@ -235,8 +236,7 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Writes this copy to the store if the store has lost the record and this copy is the newest.
-   * Returns false if it does not write the record.
+   * Restores a lost LUN record by writing this copy to the store, provided that this copy is the newest. Returns false if nothing was written.
    */
   public boolean restore() throws IOException {
     recordLock.lock();

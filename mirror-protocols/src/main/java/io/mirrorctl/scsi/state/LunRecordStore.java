@@ -16,9 +16,7 @@ public interface LunRecordStore {
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Returns whether a missing record counts as lost. If the result is false, a missing record has
-   * one of two causes: the unit is new, or an operator has removed the record and accepted the loss
-   * of all reservations.
+   * Returns whether a missing record counts as lost. If the result is false, a missing record means that the unit is new or that an operator has removed the record. An operator who removes the record accepts the loss of all reservations.
    */
   default boolean canLose() {
     return false;
@@ -35,9 +33,7 @@ public interface LunRecordStore {
   void save(LunRecord record) throws IOException;
 
   /**
-   * Saves the next version of the record if its persistent state differs from the old version. If
-   * saving fails, the old version is kept. If other heads read the store, the store overrides this
-   * method to save every version.
+   * Saves the next version of the record if its persistent state differs from the old version. If saving fails, the old version is kept. An implementation that is shared with other heads overrides this method to save every version.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
     if (next.persistentState().equals(old.persistentState())) {
@@ -61,7 +57,9 @@ public interface LunRecordStore {
     }
   }
 
-  /** Saves a record unless one exists, and returns whether it did so. */
+  /**
+   * Saves the record if none is stored yet, and returns whether it was saved.
+   */
   default boolean restore(LunRecord record) throws IOException {
     if (load().isPresent()) {
       return false;

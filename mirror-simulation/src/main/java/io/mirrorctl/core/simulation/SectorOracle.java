@@ -29,8 +29,7 @@ public final class SectorOracle {
   private final AtomicIntegerArray seen;
 
   /**
-   * One flag for each sector. A value of 1 means that the sector may still lose data that a read
-   * has already returned; see {@link #torn}.
+   * One flag for each sector. A value of 1 means that the sector's data may still be lost even after a read has returned it; see {@link #torn}.
    */
   private final AtomicIntegerArray torn;
 
@@ -81,18 +80,14 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that a node died in the middle of writing this sector. If a member is also lost, the
-   * data of the interrupted write may disappear even after a read has returned the data. Invariant
-   * I10 does not cover the combination of a node death and a member loss.
+   * Records that a node died in the middle of writing this sector. If a member is lost as well, the interrupted write may vanish even though a read has already returned its data. Invariant I10 does not cover the combination of a node death and a member loss.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that all or part of a member is lost. After the loss, the data of an unacknowledged
-   * write may disappear even if a read has already returned the data. Invariant I10 does not cover
-   * the combination of an unacknowledged write and a member loss.
+   * Records that all or part of a member is lost. After such a loss, an unacknowledged write may disappear even if a read has already returned its data. Invariant I10 does not cover the combination of an unacknowledged write and such a loss.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -102,10 +97,7 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, but more precisely. The process must
-   * have died, no read may be in flight, and the contents of the members must be known. The oracle
-   * tolerates data loss only where the remaining member lacks data that the lost member had.
-   *
+   * Records the loss of a member like {@link #memberLost()}, but more precisely. Call this method only after the process has died, when no read is in flight. The caller must know the contents of the members. The oracle tolerates data loss only in sectors whose data was on the lost member but not on the remaining one.
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
    */
@@ -250,7 +242,9 @@ public final class SectorOracle {
     return version(sector, data, at, 0);
   }
 
-  /** Returns the lowest version, not below {@code least}, that the bytes can represent. */
+  /**
+   * Returns the lowest version of the sector that matches the data and is at least {@code least}.
+   */
   private int version(int sector, byte[] data, int at, int least) {
     ByteBuffer found = ByteBuffer.wrap(data, at, SECTOR).order(ByteOrder.LITTLE_ENDIAN);
     long magic = found.getLong(at);

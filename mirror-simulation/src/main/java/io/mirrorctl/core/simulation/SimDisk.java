@@ -232,8 +232,7 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Makes reads of these whole sectors return the given data until the sectors are rewritten.
-   * {@link #peek} still returns the correct content, which is the difference from {@link #corrupt}.
+   * Makes reads of the given sectors return the given data until the sectors are rewritten. The range must consist of whole sectors. Unlike {@link #corrupt}, this method does not change the content that {@link #peek} returns.
    */
   public void misread(long offset, byte[] data) {
     int unit = sizes.minimum();

@@ -135,9 +135,7 @@ final class SimStorage {
   }
 
   /**
-   * Simulates a power cut, in which every unflushed sector keeps its content or reverts to an older
-   * version. Each power cut first picks a random probability of reverting. The varying probability
-   * ensures that some power cuts revert all sectors and some revert none.
+   * Simulates a power cut, in which each unflushed sector may revert to an older version. Each power cut uses its own random probability that a sector reverts. Some power cuts therefore revert all unflushed sectors, and others revert none.
    */
   void powerCut(RandomGenerator random) {
     double loss =

@@ -33,7 +33,7 @@ final class FaultTriggers {
     }
 
     /**
-     * Returns whether this action triggers a fault that is waiting for the action {@code awaited}.
+     * Returns whether this action matches {@code awaited}, the action that triggers a pending fault.
      */
     private boolean isOf(Moment awaited) {
       return this == awaited
@@ -60,7 +60,9 @@ final class FaultTriggers {
   /** The approximate round-trip time of a request, in nanoseconds. */
   private static final long ROUND_TRIP_NANOS = 3_000_000;
 
-  /** A delay that is too short for any request to reach its disk. */
+  /**
+   * A delay so short that no request can reach its disk in that time.
+   */
   private static final long IMMEDIATE_NANOS = 50_000;
 
   private final Simulation simulation;
@@ -72,9 +74,7 @@ final class FaultTriggers {
   }
 
   /**
-   * Schedules a fault for a node. The fault occurs soon after the node has performed the action
-   * {@code moment} {@code count} times.
-   *
+   * Schedules a fault for a node. The fault occurs soon after the node has performed the given action ({@code moment}) the given number of times ({@code count}).
    * @param host the node; any node if empty
    */
   void await(Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {

@@ -24,8 +24,7 @@ final class SharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * The frequency and size of latency outliers. One in {@code OUTLIER_FACTOR} delays is multiplied
-   * by {@code OUTLIER_FACTOR}, so that requests overtake each other.
+   * The frequency and size of latency outliers. On average, one delay in every {@code OUTLIER_FACTOR} is that many times longer than normal, so that requests overtake each other.
    */
   private static final int OUTLIER_FACTOR = 12;
 
@@ -50,7 +49,9 @@ final class SharedDisk {
     }
   }
 
-  /** The effect of a request on the disk. */
+  /**
+   * The operation that a request performs on the simulated disk.
+   */
   interface Effect {
     void run(SimDisk disk) throws IOException;
   }
@@ -225,8 +226,7 @@ final class SharedDisk {
   }
 
   /**
-   * Returns whether a node may have timed out and marked the disk as failed. The node has been
-   * waiting for a response since the given time.
+   * Returns whether a node may have timed out and marked the disk as failed. The argument is the time at which the node started to wait for the disk.
    */
   boolean isLate(long since) {
     return simulation.nanos() - since >= timeoutNanos;

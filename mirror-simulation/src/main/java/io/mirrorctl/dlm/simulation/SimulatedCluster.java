@@ -49,8 +49,7 @@ final class SimulatedCluster {
   private static final int SMALL_SECTORS = 2048;
 
   /**
-   * The number of sectors at the end of the array that all clients write concurrently. No client
-   * uses these sectors as private sectors.
+   * The number of sectors at the end of the array that all clients write concurrently. These shared sectors are never assigned to a single client.
    */
   private static final int DISPUTED_SECTORS = 2;
 
@@ -270,9 +269,7 @@ final class SimulatedCluster {
   }
 
   /**
-   * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The node that saw the failure could not notify the others before the power cut. The
-   * effect is the same as if the disk had acknowledged a flush without performing it.
+   * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other nodes. The node that saw the failure could not notify the others before the power cut. The sectors are lost as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {

@@ -38,8 +38,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether the disk is being added by an operator, and the node's only access so far was to check
-   * that the disk is unused.
+   * Whether an operator is adding the disk and the node has so far only checked that the disk is unused.
    */
   private boolean isOnlyProbed;
 
@@ -66,8 +65,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isData(String what, SharedDisk disk, long offset, long length);
 
     /**
-     * Registers a request that may take effect from now until the returned action is run.
-     *
+     * Registers a request as in flight. The request may take effect at any time until the returned action is run.
      * @param since the time at which the node began to wait for the response
      * @param changes the sectors of the disk that the request may modify
      */
@@ -82,7 +80,9 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     /** Returns whether the node is connected to the disk's server. */
     boolean isConnectedTo(SharedDisk disk);
 
-    /** Returns the sessions for a new path, if the disk's server can terminate sessions. */
+    /**
+     * Returns the simulated server sessions for a new path to the disk. The result is empty if the disk's server cannot terminate sessions.
+     */
     Optional<SimulatedDiskServerSessions> sessionsWith(SharedDisk disk);
 
     /** Returns whether the disk is unreachable from this node. */
@@ -92,8 +92,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean takesStarts();
 
     /**
-     * Returns whether an asynchronous request would have to block. A request that is started
-     * without a thread cannot block, so it ends immediately as unfinished.
+     * Returns whether an asynchronous request would have to block. An asynchronous request has no thread to block, so it ends immediately with the outcome "unfinished" instead of waiting.
      */
     boolean wouldWait();
 
@@ -108,8 +107,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Until the node writes to the disk, reads
-   * do not count as reads of a member.
+   * Returns a path to a disk that an operator is adding. Reads through the path count as probes, not as member reads, until the node first writes to the disk.
    */
   static SimulatedDiskPath incoming(SharedDisk disk, NodeIncarnation life) {
     var path = new SimulatedDiskPath(disk, life, false);

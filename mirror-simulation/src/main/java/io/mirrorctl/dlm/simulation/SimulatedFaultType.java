@@ -50,8 +50,7 @@ enum SimulatedFaultType {
   /** A node temporarily loses its path to a disk server that other nodes can still reach. */
   LOST_WAY,
   /**
-   * Like {@link #LOST_WAY}, but for longer, possibly for several nodes or disks, and with disk
-   * servers that can terminate sessions.
+   * A longer form of the {@link #LOST_WAY} fault, which may affect several nodes or disks. During this fault, the disk servers are able to terminate sessions.
    */
   CUT_WAY,
   /** After an outage, a disk server exports a different disk for a while. */
@@ -86,7 +85,9 @@ enum SimulatedFaultType {
   REPLACE,
   /** An operator grows the array to use all of its disks. */
   GROW,
-  /** All hosts crash around a membership change, and one returns with a single disk. */
+  /**
+   * All hosts crash at about the time of a membership change, and then one host restarts with only one disk.
+   */
   BLACKOUT,
   /**
    * A disk is unreachable or full for a while, and often a second failure follows during its

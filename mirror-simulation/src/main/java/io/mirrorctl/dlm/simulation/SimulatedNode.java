@@ -77,8 +77,7 @@ public final class SimulatedNode {
   }
 
   /**
-   * Returns an environment for blocking code. It has the same clocks and source of randomness as
-   * {@link #env()}, and its threads, timers and loops belong to this node.
+   * Returns an environment for blocking code. The environment has the same clocks and source of randomness as {@link #env()}. Its threads, timers and event loops belong to this node.
    */
   public Env threadedEnv() {
     var threads = new SimulatedThreads(this, simulation);
@@ -201,8 +200,7 @@ public final class SimulatedNode {
   }
 
   /**
-   * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the
-   * process is running, on resumption if it is paused, and never if it was killed.
+   * Runs a task on behalf of a thread other than the event loop. If the simulated process is running, the task runs immediately. If the process is paused, the task runs when the process resumes. If the process was killed, the task never runs.
    */
   void inProcess(Runnable task) {
     switch (state) {

@@ -22,7 +22,9 @@ import java.util.function.Consumer;
 final class SimulatedRequestBatcher {
   private static final long SHORT_DELAY_NANOS = 50_000;
 
-  /** A long delay in nanoseconds, such as other processes could impose on a reader thread. */
+  /**
+   * A long delay in nanoseconds, which simulates a reader thread that is held up by other processes.
+   */
   private static final long LONG_DELAY_NANOS = 5_000_000;
 
   private final Env env;
@@ -33,7 +35,9 @@ final class SimulatedRequestBatcher {
   private final Batch batch = Batch.withoutFiles();
   private boolean submitScheduled;
 
-  /** Whether the request that is being reported completed while the node had no lease. */
+  /**
+   * Whether the node had no lease when the request completed. The value applies to the request whose completion is being reported.
+   */
   private boolean unleased;
 
   /**

@@ -37,7 +37,9 @@ public final class SimulatedStoreClient implements Store {
   public enum Fate {
     DONE,
     NOT_DONE,
-    /** The commit is applied after the connection loss was detected, and before the reconnect. */
+    /**
+     * The commit is applied after the client has detected the connection loss, but before the client reconnects.
+     */
     DONE_LATE
   }
 

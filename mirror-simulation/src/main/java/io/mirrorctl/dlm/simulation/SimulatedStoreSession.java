@@ -19,7 +19,9 @@ import java.util.function.IntFunction;
  * the two ordered streams of its connection.
  */
 final class SimulatedStoreSession {
-  /** A request whose response waits until the session has seen the commits up to {@code seen}. */
+  /**
+   * A request whose response is delayed until the session has caught up with the commit number {@code seen}.
+   */
   private record Waiting(int seen, Runnable answer) {}
 
   private record Watching(String path, WatchDepth depth, Consumer<StoreChangeEvent> told) {
@@ -272,7 +274,9 @@ final class SimulatedStoreSession {
     silence();
   }
 
-  /** Re-evaluates whether the servers hear from the session, and starts or cancels its expiry. */
+  /**
+   * Checks whether the servers still receive the session's heartbeats, and starts or cancels the expiry timer accordingly.
+   */
   void silence() {
     if (!alive || servers.isStopped()) {
       silences++;

@@ -27,8 +27,7 @@ final class SimulatedThreads implements Executor {
   private final Simulation simulation;
 
   /**
-   * Receives the continuation of a thread that has been granted the monitor that it was waiting
-   * for.
+   * The queue that receives a blocked thread's continuation once the thread has been granted its monitor.
    */
   private final BlockingQueue<Runnable> unblocked = new ArrayBlockingQueue<>(1);
 

@@ -21,12 +21,9 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Consumer;
 
 /**
- * A simulated ZooKeeper ensemble, modelled as one server, which the nodes of a simulation share.
+ * A simulated ZooKeeper ensemble that all nodes of a simulation share. The ensemble is modelled as one server.
  *
- * <p>As with real servers, a session sees the commits of other sessions after its own delay, and
- * expires some time after the servers last heard from it. The expiry delay is usually between two
- * thirds and eleven tenths of the session timeout. Occasionally the delay is as short as a third of
- * the timeout, as happens when a heartbeat never reaches the leader.
+ * <p>As with real servers, each session sees the commits of other sessions after a delay, which differs between sessions. A session expires some time after the servers last heard from it. The expiry delay is usually between two thirds and 110% of the session timeout. Occasionally a session expires after only a third of the timeout, as if a heartbeat had never reached the leader.
  */
 public final class SimulatedZooKeeper {
   /** A completed commit. */
@@ -61,7 +58,9 @@ public final class SimulatedZooKeeper {
     return this;
   }
 
-  /** Prevents sessions from expiring before they have been silent for their entire timeout. */
+  /**
+   * Makes sessions expire only after they have been silent for their entire timeout.
+   */
   public SimulatedZooKeeper patient() {
     patient = true;
     return this;

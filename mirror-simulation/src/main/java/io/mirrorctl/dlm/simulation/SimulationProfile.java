@@ -466,8 +466,7 @@ public record SimulationProfile(
   }
 
   /**
-   * Returns the mode that orders requests from different nodes. Either the clients order the
-   * requests, or the array's range locks do.
+   * Returns how requests from different nodes are ordered: by the clients or by the array's range locks.
    */
   WriteCoherenceMode coherence() {
     return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC

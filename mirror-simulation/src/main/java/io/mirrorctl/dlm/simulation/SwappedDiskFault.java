@@ -22,8 +22,7 @@ final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
   /**
-   * The time that the members' traces (rollback detection counters) need to reflect all earlier
-   * writes.
+   * The time after which the rollback detection counters (traces) on the members reflect all earlier writes.
    */
   private static final Duration OLD = Duration.ofSeconds(4);
 

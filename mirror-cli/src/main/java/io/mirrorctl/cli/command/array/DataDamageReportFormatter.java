@@ -97,7 +97,9 @@ final class DataDamageReportFormatter {
         .build();
   }
 
-  /** Describes the given damage entries, followed by advice for each kind of damage. */
+  /**
+   * Returns lines that describe the given damage entries and then give advice for each kind of damage.
+   */
   static List<String> lines(String array, DamageReport recorded, List<Entry> entries) {
     if (entries.isEmpty()) {
       return List.of();

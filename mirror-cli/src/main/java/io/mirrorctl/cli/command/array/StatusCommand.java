@@ -60,7 +60,9 @@ public final class StatusCommand extends NodeSubcommand {
     return test.isGiven() && !healthy ? ExitCode.FAILED : ExitCode.DONE;
   }
 
-  /** Prints the status, and returns whether no array is degraded or worse. */
+  /**
+   * Prints the status. Returns false if any array is degraded or in a worse state.
+   */
   private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();

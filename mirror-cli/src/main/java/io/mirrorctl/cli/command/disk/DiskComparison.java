@@ -82,7 +82,9 @@ final class DiskComparison {
     }
   }
 
-  /** The reads in flight for the same piece on every member. */
+  /**
+   * The reads that are in flight for one range of the array, with one read per member.
+   */
   private record Reading(
       long offset, int length, List<CompletableFuture<MemberDataReader.Piece>> pieces) {}
 
@@ -130,7 +132,7 @@ final class DiskComparison {
   }
 
   /**
-   * Returns the number of bytes at {@code from}, in whole sectors, that are zeroes on all members.
+   * Returns the length of the run of zeroes that starts at {@code from} on all members. The length is in bytes, rounded down to whole sectors.
    */
   private long zeroesFrom(long from) throws IOException {
     long zeroes = sizeBytes - from;

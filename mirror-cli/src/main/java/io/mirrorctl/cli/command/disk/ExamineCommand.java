@@ -120,8 +120,7 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Reads the checksum label. Returns empty if it is missing or unreadable, so that the superblock
-   * is still shown.
+   * Reads the checksum label. The result is empty if the label is missing or unreadable, so that the command can still show the superblock.
    */
   private static Optional<ChecksumCodec.Label> label(
       BlockDevice device, MemberMetadata metadata, Superblock superblock) {

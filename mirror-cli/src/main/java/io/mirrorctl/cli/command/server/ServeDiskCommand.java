@@ -173,8 +173,7 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Copies a state file from the location that the first releases used. Those releases named the
-   * file after the kernel's name for the device.
+   * Copies a state file from the location that the first releases used. The first releases derived the file name from the kernel's device name.
    */
   private static void migrateLegacyState(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {

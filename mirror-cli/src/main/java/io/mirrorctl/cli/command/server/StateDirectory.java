@@ -28,9 +28,7 @@ final class StateDirectory {
   }
 
   /**
-   * Returns the state directory that is actually in use. Container images of earlier releases used
-   * the directory {@code ours} as the home directory, so their state is in a subdirectory of {@code
-   * ours}.
+   * Returns the state directory that is actually in use. In container images of earlier releases, the given directory was the home directory. Those images therefore kept their state in a subdirectory of {@code ours}.
    */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");

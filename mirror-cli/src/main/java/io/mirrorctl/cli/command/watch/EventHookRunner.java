@@ -46,7 +46,9 @@ final class EventHookRunner implements AutoCloseable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition idle = lock.newCondition();
 
-  /** The queued events. The lock guards this field and those that follow. */
+  /**
+   * The queued events. The runner's lock guards this field and the fields below it.
+   */
   private final Queue<NodeEvent> waiting = new ArrayDeque<>();
 
   private long lost;
@@ -117,8 +119,7 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the
-   * runner is marked as idle. After a normal stop, another thread may already have taken over.
+   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the runner is marked as idle. If the thread stopped normally, another thread may already be running commands in its place.
    */
   private void signalIdle(boolean brokenOff) {
     lock.lock();

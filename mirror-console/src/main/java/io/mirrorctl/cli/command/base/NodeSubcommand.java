@@ -45,7 +45,9 @@ public abstract class NodeSubcommand extends Subcommand {
     }
   }
 
-  /** Returns the node's response, or empty if the node's release does not know the request. */
+  /**
+   * Returns the node's response, or empty if the node runs a release that does not support the request.
+   */
   protected final <A> Optional<A> askIfKnown(NodeRequest<A> request)
       throws IOException, InterruptedException {
     try {

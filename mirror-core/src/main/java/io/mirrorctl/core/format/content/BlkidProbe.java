@@ -13,8 +13,7 @@ import java.util.Optional;
  */
 final class BlkidProbe {
   /**
-   * Types that are ignored because libblkid detects them by looser criteria than mirrorctl. For
-   * these types, libblkid may report an empty partition table or a coincidental match.
+   * The types that mirrorctl ignores in libblkid's results, because libblkid detects them by looser criteria than mirrorctl does. For these types, libblkid may report an empty partition table or a coincidental match.
    */
   private static final ImmutableSet<String> LOOSE =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -34,9 +33,7 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Signature types that are known to be older than the md superblock if the disk has a valid one;
-   * see {@link DiskContentSignature#takesSector8}. Some of these signatures have only two bytes,
-   * and could match by coincidence.
+   * Signature types that must predate any valid md superblock on the same disk; see {@link DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(

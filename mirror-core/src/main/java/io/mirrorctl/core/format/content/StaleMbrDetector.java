@@ -12,34 +12,18 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * A detector of MBRs that were already on a disk before the disk became a member. The detector
- * examines the contents at the start of each partition. The MBR is obsolete if all of its
- * partitions have certainly been unused since the disk joined the array. A partition counts as
- * unused if it has no recognized contents. A partition also counts as unused if its file system is
- * older than the array or was created inside the array. Contents without a timestamp may be newer
- * than the array. If a clock was wrong, any contents may be newer than the array. {@link
- * PartitionDataOwnershipChecker} evaluates unrecognized data.
+ * A detector of obsolete MBRs, which are left over from before a disk joined the array. The detector examines the contents at the start of each partition. An MBR is obsolete if it is certain that no partition has been used since the disk joined the array. A partition counts as unused if it has no recognized contents. A partition also counts as unused if its file system is older than the array or was created inside the array. Contents without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer than the array. {@link PartitionDataOwnershipChecker} evaluates unrecognized data.
  *
- * <p>A partition often has the same start and length as the array's data. When the two coincide, a
- * file system in the partition belongs to the array only if one of the following is true:
+ * <p>A partition often covers exactly the same sectors as the array's data. The file system in a coinciding partition belongs to the array only in two cases. <ul> <li>The array was updated after the file system was created, so the partition cannot have been created later. <li>The file system is too large for the partition. </ul>
  *
- * <ul>
- *   <li>The array was updated after the file system was created, so the partition cannot have been
- *       created later.
- *   <li>The file system is too large for the partition.
- * </ul>
- *
- * <p>On most disks of Linux arrays, a partition begins well before the array's data. If a partition
- * is blank before the array's data, the partition has not been used, and the rest of its contents
- * belong to the array.
+ * <p>On most disks of Linux arrays, a partition begins well before the array's data. A partition is unused if it is blank up to the start of the array's data. Whatever follows the blank area belongs to the array.
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
   /**
-   * The number of sectors at the start of a partition that are enough to detect use. Every format
-   * writes something within these sectors.
+   * The number of leading sectors to examine when checking whether a partition is in use. Every on-disk format writes something within this many sectors of the start.
    */
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
@@ -81,8 +65,7 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
-   * partition that starts before the array's data is also unused if its beginning is blank.
+   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. If a partition starts before the array's data, a blank beginning is enough for it to count as unused.
    */
   private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
     long ownSectors = member.dataOffset() - place.start();
@@ -126,10 +109,7 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether the file system was certainly used only through the array. If the array and the
-   * file system were in use until a crash, the file system's last write may be later than the
-   * array's last update. After a crash, the file system is still marked as mounted. In contrast, a
-   * user who mounts the partition directly to rescue the data unmounts it afterwards.
+   * Returns whether the file system is known to have been used only through the array. After a crash, a file system on the array may have a later write time than the array's last update. A crash also leaves the file system marked as mounted. A direct mount of the partition to rescue data leaves no mounted mark, because the user unmounts the partition afterwards.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

@@ -132,7 +132,9 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
     }
   }
 
-  /** Zeroes the ranges, so that no signature is found there any more. Does not flush. */
+  /**
+   * Zeroes the ranges to erase any signatures in them. This method does not flush the device.
+   */
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
     for (SectorRange range : steps()) {

@@ -259,7 +259,9 @@ public final class ArrayScanner {
     return result;
   }
 
-  /** Assembles the wanted arrays or, if there are none, all arrays that are found. */
+  /**
+   * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method assembles every array that it finds.
+   */
   private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
       throws InterruptedException {
     scanning.lockInterruptibly();
@@ -321,8 +323,7 @@ public final class ArrayScanner {
   }
 
   /**
-   * Tries a degraded start of an array that the node is waiting for. Called after the normal start
-   * has failed for the given reason.
+   * Tries a degraded start of an array that the node is waiting for. This method is called after the normal start has failed for the given reason.
    */
   private DiskScanResult.Entry startDegraded(
       AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {

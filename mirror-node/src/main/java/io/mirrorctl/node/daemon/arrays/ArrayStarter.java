@@ -138,8 +138,7 @@ public final class ArrayStarter {
   }
 
   /**
-   * Opens all disks or, if the array is to start even with missing members, the disks that can be
-   * opened.
+   * Opens the array's disks. If the request allows a start with missing members, this method skips any disk that cannot be opened.
    */
   private List<BlockDevice> open(
       NodeRequest.Assemble request, OpenDiskSet.Opener opener, List<String> notices)

@@ -125,9 +125,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   /**
-   * Notifies the lock's current client that another node is waiting. The lock manager reports only
-   * the first blocked request after each grant, so this method requests a new grant after the
-   * notification.
+   * Notifies the lock's current client that another node is waiting. This method then requests the lock again, because the lock manager reports only one blocked request per grant.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

@@ -3,8 +3,7 @@ package io.mirrorctl.node.daemon.arrays;
 /** The rule that determines whether an array may start while members are missing. */
 enum DegradedStartMode {
   /**
-   * The options of the assemble request decide, because an operator has typed or configured the
-   * request.
+   * The options in the assemble request determine whether the array may start degraded. This mode applies to requests that an operator has typed or configured.
    */
   AS_REQUESTED,
 

@@ -18,14 +18,9 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * An archive of data that an array's recovery overwrites. The archive saves the data if the
- * recovery cannot confirm that the data is wrong. Each file is named {@code FIRST-LAST.DEVICE_UUID}
- * after its sectors and its member. The files contain client data, so only the node's user can
- * access the directory.
+ * An archive of the data that is overwritten during the recovery of an array. Data is archived if the recovery overwrites it without proof that it is wrong. Each file is named {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain client data, so only the user that runs the node can access the directory.
  *
- * <p>To make room, files from earlier assemblies are deleted, oldest first. Each assembly of the
- * array saves only a limited amount of data. The limit keeps the archive from slowing down the
- * resync that follows a power failure under heavy load.
+ * <p>When the archive is full, it deletes the oldest files that were saved before the array was last assembled. The archive saves only a limited amount of data each time the array is assembled. Without a limit, archiving would slow down the resync after a power failure under heavy load.
  *
  * <p>Threading: one thread at a time.
  */
@@ -48,7 +43,9 @@ public final class DiscardedDataFileStore implements DiscardedDataArchiver.Archi
         .map(file -> file.resolveSibling("discarded").resolve(array.uuid().toString()));
   }
 
-  /** Starts saving the discarded copies of an array. */
+  /**
+   * Starts saving to files any data that the array discards when its members differ.
+   */
   public static void attach(NodeConfig config, RunningArray array) {
     directory(config, array)
         .map(DiscardedDataFileStore::new)

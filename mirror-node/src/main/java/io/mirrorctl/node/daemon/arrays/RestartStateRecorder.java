@@ -40,12 +40,13 @@ public final class RestartStateRecorder {
   private final EventFeed events;
   private final Env env;
 
-  /** The most recent warning for each array whose disks the configuration does not cover. */
+  /**
+   * The most recent warning for each array that has disks not covered by the configuration.
+   */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
-   * The phaser that tracks pending writes. It has one party for this object and one for each
-   * pending write.
+   * The phaser that tracks pending writes. The phaser has one party for this recorder and one for each pending write.
    */
   private final Phaser pendingWrites = new Phaser(1);
 
@@ -142,9 +143,7 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns all known names of the array's disks. The result contains the current names, the
-   * persistent names, and any kernel-assigned names from the assemble request. After a reboot, a
-   * returned name may refer to a different disk, which the operator did not choose.
+   * Returns all known names of the array's disks. The result contains the current names, the persistent names, and any kernel-assigned names from the assemble request. After a reboot, some of these names may refer to disks that the operator never chose for the array.
    */
   private static ImmutableList<String> names(RunningArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
@@ -174,8 +173,7 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Describes what the configuration must add so that the node can find the array's current disks.
-   * Returns empty if nothing is missing.
+   * Describes what must be added to the configuration so that the node can find the array's current disks. Returns empty if nothing is missing.
    */
   Optional<String> gap(RunningArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());

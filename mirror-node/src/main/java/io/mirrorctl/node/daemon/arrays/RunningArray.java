@@ -33,7 +33,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * An array that this node runs. Changes to its disks and its shutdown are serialized.
+ * An array that this node runs. Disk changes and the shutdown of the array run one at a time.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -150,8 +150,7 @@ public final class RunningArray {
   }
 
   /**
-   * Sets or clears the human-readable notice that another array in the cluster has the same name.
-   *
+   * Sets or clears the notice about a duplicate name. The notice tells the operator that another array in the cluster has the same name.
    * @return whether the notice has changed
    */
   boolean namesake(Optional<String> now) {

@@ -64,8 +64,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   private final List<Consumer<RunningArray>> before = new CopyOnWriteArrayList<>();
 
   /**
-   * Guards additions to and removals from {@link #running} and {@link #away}, as well as {@link
-   * #ended}.
+   * Guards {@link #ended}, and every addition or removal in {@link #running} and {@link #away}.
    */
   private final ReentrantLock lock = new ReentrantLock();
 
@@ -162,7 +161,9 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     return next.gap(array);
   }
 
-  /** Returns a member that is in use, by the name under which its array knows it. */
+  /**
+   * Returns the member that is in use and has the given name in its array.
+   */
   public Optional<MeteredDisk> disk(String name) {
     return starter.disk(name);
   }
@@ -504,8 +505,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Stops an array. The requests of its NBD clients are completed, and the clients are then
-   * disconnected.
+   * Stops an array. This method completes the pending NBD requests for the array, and then disconnects the NBD clients.
    */
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();

@@ -42,9 +42,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * Returns the resync, rebuild or check that is running on the array. Work on another node is
-   * reported only if ZooKeeper responds in time. The computation of checksums has the lowest
-   * priority.
+   * Returns the resync, rebuild or check that is running on the array. Work on another node is reported only if ZooKeeper responds in time. A computation of checksums is reported only if no other work is found.
    */
   public Optional<SyncState> sync(RunningArray array) {
     return sync(array, () -> syncElsewhere(array));

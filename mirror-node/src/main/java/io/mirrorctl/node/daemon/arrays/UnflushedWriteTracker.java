@@ -20,8 +20,7 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose write-loss counter was read most recently, or null if there is none. {@code
-   * ofCounted} holds the value of that counter.
+   * The device whose write-loss counter was read most recently, or null if there is none. The field {@code ofCounted} holds the value that was read.
    */
   private T counted;
 

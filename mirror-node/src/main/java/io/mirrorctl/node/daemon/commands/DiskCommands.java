@@ -313,7 +313,9 @@ final class DiskCommands {
     }
   }
 
-  /** An action that takes ownership of a disk, or throws. */
+  /**
+   * A callback that receives a disk. The callback takes ownership of the disk unless it throws an exception.
+   */
   private interface DiskConsumer {
     void take(BlockDevice disk) throws IOException;
   }

@@ -21,9 +21,7 @@ import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
- * The action that a scan should take for an array, based on the disks that the scan found. Making
- * the decision has no side effects: no disk is read and no array is started.
- *
+ * A decision on whether to assemble an array automatically, based on the disks that a scan found. Making the decision has no side effects: no disk is read and no array is started.
  * @param name the name of the array on this node
  * @param uuid the array's UUID, if it was found or is configured
  */

@@ -106,12 +106,16 @@ public record DiskCatalog(
       return host.get();
     }
 
-    /** Returns the members on other disks in the same directories as the named disks. */
+    /**
+     * Returns the members found on additional disks, which are in the same directories as the disks that were named.
+     */
     ScannedDiskSet beside() {
       return beside.get();
     }
 
-    /** Returns the members on the disks from which the node is configured to start an array. */
+    /**
+     * Returns the members found on the disks that the given startup entry lists.
+     */
     ScannedDiskSet at(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }

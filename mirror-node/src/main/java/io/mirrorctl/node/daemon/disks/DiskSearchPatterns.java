@@ -32,7 +32,9 @@ public final class DiskSearchPatterns {
   /** Matches the characters that must be escaped in a path component that contains wildcards. */
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
 
-  /** The mask for the file type in {@code st_mode}, followed by the type of block devices. */
+  /**
+   * The mask that extracts the file type from {@code st_mode}. The constant {@code BLOCK_DEVICE} is the file type of block devices.
+   */
   private static final int TYPE = 0xF000;
 
   private static final int BLOCK_DEVICE = 0x6000;
@@ -138,7 +140,9 @@ public final class DiskSearchPatterns {
     return List.copyOf(found.values());
   }
 
-  /** Returns whether one of the names refers to this disk. */
+  /**
+   * Returns whether any of the given names refers to the given disk.
+   */
   public static boolean isAmong(String disk, Collection<String> names) {
     return names.stream().map(DiskSearchPatterns::identity).anyMatch(identity(disk)::equals);
   }

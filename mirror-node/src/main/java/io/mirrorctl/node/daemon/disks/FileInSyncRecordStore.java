@@ -54,8 +54,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   }
 
   /**
-   * Discards this node's copy of an array's in-sync record, so that this node no longer confirms
-   * that record.
+   * Discards this node's copy of an array's in-sync record. Without a copy, this node no longer confirms the in-sync record.
    */
   public void discard(UUID array) {
     replace(array, Optional.empty());

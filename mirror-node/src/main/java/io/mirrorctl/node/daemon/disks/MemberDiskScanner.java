@@ -131,9 +131,7 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether the traces (the write counters of the bitmap slots) alone show that this disk
-     * is older than the other disk. Event counts are ignored, because a disk may miss the latest
-     * update in a crash.
+     * Returns whether this disk is older than the other disk, judging only by the write counters (traces) in their bitmap slots. Event counts are ignored, because a disk may miss the latest update in a crash.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -206,9 +204,7 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Validates a disk pattern and returns its normalized form. The matching disks are named in the
-   * same form.
-   *
+   * Validates a disk pattern and returns its normalized form. The names of matching disks are normalized in the same way as the pattern.
    * @throws IllegalArgumentException if the pattern cannot match any disk
    */
   public static String checkPattern(String pattern) {
@@ -364,8 +360,7 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Reads the trace (write counter) of each bitmap slot. An unreadable trace is treated as absent,
-   * because an array can start without traces.
+   * Reads the trace (write counter) of each bitmap slot. An unreadable counter is treated as absent, because an array can start without these counters.
    */
   private static ImmutableList<RollbackDetectionCounter> traces(
       BlockDevice device, MemberMetadata metadata) {

@@ -20,7 +20,9 @@ import org.jspecify.annotations.Nullable;
 public final class NodeEventFactory {
   private NodeEventFactory() {}
 
-  /** The fields that all events share. The array is empty for events about the node. */
+  /**
+   * The fields that all events share. The array name is empty if the event concerns the node itself.
+   */
   private record At(Instant time, String array) {
     NodeEvent plain(EventKind kind, String message) {
       return event(kind, null, null, null, message);
@@ -203,8 +205,7 @@ public final class NodeEventFactory {
   }
 
   /**
-   * Returns an event of the given kind for a problem. Used for problems that have a dedicated event
-   * kind.
+   * Returns an event of the given kind for a problem. This overload is for problems that have their own kind of event.
    */
   public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
     boolean aboutNode = problem.array().isEmpty();
@@ -218,7 +219,9 @@ public final class NodeEventFactory {
             problem.text());
   }
 
-  /** Returns the event for the end of a problem. */
+  /**
+   * Returns the event that reports that a problem has been resolved.
+   */
   public static NodeEvent problemResolved(Instant time, Problem problem) {
     return new At(time, problem.array())
         .plain(

@@ -21,9 +21,7 @@ import java.util.stream.Stream;
 record ClusterCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot. If I/O is still paused for a regroup (a membership change), the
-   * result also includes the dead nodes of the previous snapshot. A dead node leaves the view when
-   * the regroup starts, but is not recorded as lost until the regroup ends.
+   * Returns the new snapshot. While a regroup (a membership change) pauses I/O, the result also includes the previous snapshot's dead nodes. A dead node leaves the view when the regroup starts, but is not recorded as lost until the regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -128,9 +126,7 @@ record ClusterCheck(
   }
 
   /**
-   * Returns the peers that are being taken over or have been silent for too long. This method
-   * ignores silent peers if this node is missing its own lease renewals, because a node that misses
-   * its own renewals also misses those of its peers.
+   * Returns the peers that are being taken over or have been silent for too long. Silent peers are ignored while this node's own lease renewals are overdue. A node that cannot renew its lease cannot see the renewals of its peers either.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =

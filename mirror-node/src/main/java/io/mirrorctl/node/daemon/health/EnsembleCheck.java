@@ -8,10 +8,9 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Finds ZooKeeper servers that do not serve clients. The ZooKeeper client uses one server at a
- * time, so it would not notice that the ensemble has lost its redundancy.
+ * A check that finds ZooKeeper servers that are not serving clients. The ZooKeeper client uses one server at a time, so it would not notice that the ensemble has lost its redundancy.
  *
- * <p>Threading: one thread at a time. {@link #find} blocks.
+ * <p>Threading: used by one thread at a time. The {@link #find} method blocks.
  */
 final class EnsembleCheck {
   /**
@@ -51,8 +50,7 @@ final class EnsembleCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The finding always gets the grace
-   * period for planned work, because a reboot cannot be distinguished from a failure.
+   * Returns the finding for a ZooKeeper server that is down. The outage is always treated as planned and gets a grace period, because a reboot cannot be distinguished from a failure.
    */
   private static HealthFinding down(String server) {
     return new HealthFinding(

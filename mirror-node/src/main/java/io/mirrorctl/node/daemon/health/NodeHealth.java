@@ -31,11 +31,9 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The health model of a node, which computes the list of problems that all status displays show.
+ * The health model of a node. The model computes the one list of problems that appears in all status displays.
  *
- * <p>The state of arrays is read from memory for each query, so the effect of a command is visible
- * immediately. Checks that need a disk, a file system or ZooKeeper run in the background in a
- * {@link AsyncProbeResultCache}.
+ * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an {@link AsyncProbeResultCache}.
  *
  * <p>Threading: any thread.
  */
@@ -198,9 +196,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /**
-   * Returns the outage state of an array that serves no clients but is still listed as running. The
-   * node normally withdraws an unusable array within moments, but a hung disk delays the
-   * withdrawal.
+   * Returns the outage state of an array that is still listed as running but cannot serve clients. The node normally takes an unusable array offline within moments, but takes longer if a disk hangs.
    */
   public Optional<String> outage(RunningArray array, Health health) {
     Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);

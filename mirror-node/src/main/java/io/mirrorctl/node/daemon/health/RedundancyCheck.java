@@ -145,8 +145,7 @@ final class RedundancyCheck {
   }
 
   /**
-   * Returns whether the cause is a fault, which can explain a missing copy. An operator's exclusion
-   * of a disk does not count as a fault, because the disk may have been removed long ago.
+   * Returns whether the cause is a fault that can explain why a copy is missing. A disk that an operator excluded does not count as a fault, because it may have been removed long ago.
    */
   private static boolean isFault(DiskFailureCause cause) {
     return cause.isTransient()

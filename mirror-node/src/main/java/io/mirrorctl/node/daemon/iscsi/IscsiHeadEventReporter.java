@@ -67,9 +67,7 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports each iSCSI head that has no address of its own, unless the previous call already listed
-   * that head. The caller must call this method periodically, and must pass every head that
-   * currently has no address of its own.
+   * Reports the iSCSI heads that have no address of their own. A head is not reported again if the previous call also listed it. Call this method periodically with all heads that currently lack their own address.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

@@ -10,11 +10,7 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The policy that decides when the active iSCSI head hands its failover targets to a standby head.
- * A handover is considered when the active head has lost an array. A standby head holds a shared
- * lock as long as it runs every array that the failover targets need. The active head steps down
- * only if a standby head holds the shared lock. If no head can reach an array, the other LUNs are
- * therefore not disrupted.
+ * The policy that decides when the active iSCSI head hands its failover targets to a standby head. A handover is considered when the active head has lost an array. A standby head signals that it is ready by holding a shared lock. A standby head is ready when it runs all arrays of the failover targets. The active head steps down only if a standby head is ready. An array that no head can reach therefore causes no handover and does not disrupt the remaining LUNs.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */

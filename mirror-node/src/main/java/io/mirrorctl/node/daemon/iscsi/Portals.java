@@ -38,9 +38,13 @@ final class Portals implements Closeable {
     this.env = env;
   }
 
-  /** The kind of target for which initiators are accepted. */
+  /**
+   * The kind of iSCSI target that the portals accept connections for.
+   */
   enum Side {
-    /** Targets that one node at a time serves. */
+    /**
+     * Failover targets, which are served by one node at a time.
+     */
     SINGLE,
     /** Targets that several nodes serve jointly. */
     JOINT
@@ -71,9 +75,7 @@ final class Portals implements Closeable {
   }
 
   /**
-   * Stops accepting initiators for one kind of target. If the portals are no longer needed, this
-   * method completes the commands in flight and disconnects all initiators. If the other kind of
-   * target still needs the portals, the sessions continue, and the caller must end them.
+   * Stops accepting initiators for one kind of target (failover or multi-head). If the portals are no longer needed, this method completes the commands in flight and disconnects all initiators. If the other kind of target still needs the portals, the sessions continue, and the caller must end them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {

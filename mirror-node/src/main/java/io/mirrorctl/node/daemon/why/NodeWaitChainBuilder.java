@@ -65,8 +65,7 @@ record NodeWaitChainBuilder(WaitChainInputSnapshot seen) {
   }
 
   /**
-   * Returns an entry for the {@code why} report that explains why this node's I/O is paused.
-   * Returns empty if the I/O is not paused.
+   * Explains why this node's I/O is paused, as an entry for the report of {@code mirrorctl why}. Returns empty if the I/O is not paused.
    */
   private Optional<BlockedOperation> hold(ClusterSnapshot cluster) {
     return cluster

@@ -50,8 +50,7 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether the node has no valid lease. Without a lease, even very short waits are
-   * reported, because a new wait replaces the old one whenever the node halts or rejoins.
+   * Returns whether the node has no valid lease. While the node has no lease, even very short waits are reported. A long outage can look like a short wait, because a new wait begins whenever the node halts or rejoins.
    */
   private boolean isWithoutLease() {
     return seen.cluster()
@@ -61,7 +60,9 @@ final class WaitChainBuilder {
         .isPresent();
   }
 
-  /** Removes each blocked operation that an earlier entry in the list already names as a cause. */
+  /**
+   * Removes a blocked operation from the list if an earlier entry already names that operation as a cause.
+   */
   private static List<BlockedOperation> withoutDuplicates(List<BlockedOperation> all) {
     List<BlockedOperation> kept = new ArrayList<>();
     for (BlockedOperation waiter : all) {
@@ -82,8 +83,7 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether {@code waiter} is a node-wide problem that {@code before} already reports for
-   * an array.
+   * Returns whether a node-wide problem ({@code waiter}) duplicates an entry that is already reported for an array ({@code before}).
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);

@@ -57,7 +57,9 @@ public final class AssembledArrayState {
 
   private final boolean bitmapLost;
 
-  /** Whether an internal bitmap replaces a lockless one. */
+  /**
+   * Whether the array had a lockless bitmap that is being replaced by an internal bitmap.
+   */
   private final boolean wasLockless;
 
   private AssembledArrayState(
@@ -173,8 +175,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Refuses an on-disk layout that is ambiguous. Also refuses a layout if writes would damage
-   * metadata that a newer program has stored.
+   * Refuses an on-disk layout that is ambiguous. A layout is also refused if writing to the array would damage metadata from a newer program.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -254,8 +255,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether the disk has a bitmap that the superblock does not mention. An unrecorded
-   * bitmap remains when a node dies before updating the superblock.
+   * Returns whether the disk has a bitmap that its superblock does not mention. A bitmap is left unrecorded if a node dies before it updates the superblock.
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
@@ -285,9 +285,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned
-   * events_cleared is the highest value in any slot on any in-sync member, because a bit counts as
-   * cleared if any node has cleared it.
+   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned events_cleared is the maximum over all slots of all in-sync members. The maximum is used because a bit counts as cleared if any node has cleared it.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -357,8 +355,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the chunk size for a bitmap that is recreated in the old bitmap's space. The same size
-   * applies to a bitmap that exists only in memory.
+   * Returns a chunk size with which a recreated bitmap fits into the old bitmap's space. A bitmap that exists only in memory uses this chunk size too.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
@@ -408,7 +405,9 @@ public final class AssembledArrayState {
     return members;
   }
 
-  /** Returns the header for this node's slot, with the size that the superblocks record. */
+  /**
+   * Returns the bitmap header for this node's slot, with the array size taken from the superblocks.
+   */
   public BitmapHeader header() {
     BitmapHeader.Builder own = header.toBuilder().syncSize(members.sizeSectors());
     return bitmapLost
@@ -460,8 +459,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether any disk has to be rebuilt even though its own superblock does not indicate
-   * this, for example after a rollback to a snapshot.
+   * Returns whether any disk needs a rebuild although its own superblock looks current. For example, a disk may have been rolled back to a snapshot.
    */
   public boolean isAnyOlder() {
     return isAnyOlder;
@@ -487,8 +485,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Loads every bit of this node's slots that is set on any in-sync member. Without a bitmap, marks
-   * everything from resync_offset onward as needing a resync.
+   * Loads this node's bitmap slots, and treats a bit as set if it is set on any in-sync member. If the array has no bitmap, everything from resync_offset onward is marked as needing a resync.
    */
   public void loadBits(WriteIntentBitmap bitmap) throws IOException {
     if (kind == BitmapKind.NONE) {
@@ -551,8 +548,7 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the header of a slot from an in-sync member. If none is readable, derives it from the
-   * header of slot 0.
+   * Returns the header of a slot from an in-sync member. If no in-sync member has a readable header for the slot, the result is derived from the header of slot 0.
    */
   private BitmapHeader headerOf(int slot) {
     for (AssemblyPlan.Placed place : plan.placed()) {

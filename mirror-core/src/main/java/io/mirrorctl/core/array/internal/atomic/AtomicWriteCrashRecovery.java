@@ -16,11 +16,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The recovery step that replays atomic writes that were interrupted by a crash. The replay runs
- * when an array starts and no other node is using the array. A program that is unaware of atomic
- * writes may have used the array since the crash. That program may have written newer data to the
- * same ranges, and may have stored ordinary data in the redo area. If an unaware program has used
- * the array, this class replays nothing and reports any partly applied write.
+ * The recovery step that replays interrupted atomic writes after a crash. The replay runs when an array starts and no other node is using the array. Since the crash, the array may have been used by a program that does not support atomic writes. A program without atomic write support may have written newer data to the same ranges, or stored ordinary data in the redo area. If a program without that support has used the array, this class replays nothing and reports any partly applied write.
  */
 public final class AtomicWriteCrashRecovery {
   private final RedoAreaReservation redo;
@@ -45,7 +41,9 @@ public final class AtomicWriteCrashRecovery {
     return notices;
   }
 
-  /** Returns the writes that readers must see instead of the data on the members. */
+  /**
+   * Returns the interrupted atomic writes that cannot be completed because the array is read-only. Reads must return the data of these writes instead of the data on the members.
+   */
   public List<InterruptedWrite> interruptedWrites() {
     return interruptedWrites;
   }
@@ -144,8 +142,7 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns whether the redo area can be used. This node exposes an unusable area to clients, and
-   * nodes that join later also expose the area.
+   * Returns whether the redo area can be used. If the redo area is unusable, this node makes its space accessible to clients, and so do nodes that join later.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
@@ -184,9 +181,7 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Reclaims the redo area after another program has used the array and treated the area as
-   * ordinary data. An empty area is reserved again. An area that contains data is exposed to
-   * clients.
+   * Reclaims the redo area after another program has used the array and treated the area as ordinary data. If the redo area is empty, it is reserved again. If the redo area contains data, it becomes visible to clients as part of the array.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;

@@ -15,10 +15,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The takeover step that completes the atomic writes of dead nodes in an array that other nodes are
- * still using. The ranges of those writes remain blocked until the writes are complete, so this
- * class never waits for another node. An operation that would have to wait fails instead, and the
- * caller retries the operation.
+ * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the array. This class never waits for another node, because each interrupted write blocks its range until it is completed. An operation that would have to wait fails instead, and the caller retries it.
  */
 public final class DeadNodeAtomicWriteReplayer {
   private final RangeLock ranges;
@@ -72,9 +69,7 @@ public final class DeadNodeAtomicWriteReplayer {
   }
 
   /**
-   * Fails if another node is copying the range. Waiting for the copy could deadlock, because the
-   * caller holds the token (the array's cluster-wide change lock) and the copying node may need the
-   * token.
+   * Fails if another node is copying the range. The caller holds the token (the array's cluster-wide change lock). Waiting for the copy could deadlock, because the copying node may need the lock that the caller holds.
    */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

@@ -84,9 +84,7 @@ final class RedoSlot {
   }
 
   /**
-   * Passes the stored write to the handler like {@link #read}, but first copies the record to all
-   * members. A replay needs a copy on every member: otherwise one member may have the only copy,
-   * and that member could fail during the replay.
+   * Copies the redo record to all members, and then passes the stored write to the handler, as {@link #read} does. A replay needs the record on every member, because a member with the only copy could fail during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);
@@ -117,7 +115,9 @@ final class RedoSlot {
     }
   }
 
-  /** Clears this slot durably on all members, whatever each of them held. */
+  /**
+   * Clears this slot durably on all members, regardless of its previous contents.
+   */
   void clear() throws IOException {
     data.continueWrite(area.place(number), ZEROES.duplicate());
   }

@@ -25,7 +25,9 @@ public final class ChecksumBlockSectorConverter {
         .toArray();
   }
 
-  /** Returns the sectors of those blocks within a range that satisfy a condition. */
+  /**
+   * Selects the blocks in a range that satisfy a condition, and returns their sectors.
+   */
   static BadBlockLog where(SectorRange range, LongPredicate condition) {
     return BadBlockLog.of(
         LongStream.of(within(range))

@@ -23,13 +23,9 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * A lookup for the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to
- * obtain, but a mismatch with an expected checksum only suggests corruption. {@linkplain
- * #authoritative Authoritative} checksums are read again from all members, and may be used to
- * repair data.
+ * A lookup for the checksums of blocks. An {@linkplain #expected expected} checksum is cheap to obtain, but a mismatch with it does not prove corruption. An {@linkplain #authoritative authoritative} checksum is read again from all members, and may be used to repair data.
  *
- * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
- * the caller holds the permit to copy data, and the cache was cleared when the permit was acquired.
+ * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array, the caller must hold the resync permit. The checksum cache is cleared when the resync permit is acquired.
  */
 public final class ChecksumLookup {
 
@@ -98,9 +94,7 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Returns the checksums of a range, like {@link #expected(SectorRange)}. Does not wait for pages
-   * that are being written; the cache receives those pages afterwards.
-   *
+   * Returns the checksums of a range, like {@link #expected(SectorRange)}. This method does not wait for checksum pages that are being written. A page that is being written enters the cache after the write.
    * @param forClient whether to skip slow members
    */
   BlockChecksums expected(SectorRange range, boolean forClient) throws IOException {
@@ -172,10 +166,7 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Removes the checksums of blocks whose data may have changed without new checksums being
-   * recorded. A block is affected if its chunk needs a resync; after a failed flush, all blocks are
-   * affected. The caller must obtain the checksums first and call this method afterwards, because a
-   * resync discards a chunk's checksums before it records the chunk as in sync.
+   * Removes the checksums of blocks whose data may have changed without a checksum update. A block loses its checksum if its chunk needs a resync. After a failed flush, all blocks lose their checksums. The caller must obtain the checksums before calling this method. The order of the calls matters because a resync discards a chunk's checksums before it records the chunk as in sync.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

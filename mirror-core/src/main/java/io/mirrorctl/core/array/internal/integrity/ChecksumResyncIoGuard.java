@@ -25,21 +25,10 @@ import java.util.function.Supplier;
 import java.util.stream.LongStream;
 
 /**
- * A guard that prevents client requests from interfering with recovery. The guard applies only to
- * an unshared array that has checksums.
+ * A guard that prevents client requests from interfering with recovery. The guard applies only to an unshared array that has checksums. <ul> <li>A resync may choose any in-sync member as its source, so a read must not return data that only some members hold (I10). A read waits for overlapping writes, and reconciles any blocks that still need a resync. <li>A partial write discards a block's checksum, so the guard verifies the block first. </ul>
  *
- * <ul>
- *   <li>A resync may choose any in-sync member as its source, so a read must not return data that
- *       only some members hold (I10). A read therefore waits for overlapping writes, and reconciles
- *       blocks that await a resync.
- *   <li>A write to part of a block discards the block's checksum, so the guard verifies the block
- *       before a partial write.
- * </ul>
- *
- * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
- *
- * @param checksums supplies the active checksums, or empty if the array has no checksums or is
- *     shared
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} can block.
+ * @param checksums supplies the active checksums, or empty if the array has no checksums or is shared
  */
 public record ChecksumResyncIoGuard(
     Supplier<Optional<ChecksumComponents>> checksums,
@@ -115,8 +104,7 @@ public record ChecksumResyncIoGuard(
   }
 
   /**
-   * Returns the blocks that a write covers only partly, provided that their checksums are cheap to
-   * verify.
+   * Returns the partially overwritten blocks of a write. A block is included only if its checksum is cheap to verify.
    */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {

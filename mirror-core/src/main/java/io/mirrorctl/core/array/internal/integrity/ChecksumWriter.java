@@ -26,22 +26,9 @@ import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A writer that stores this node's checksum state on the members, so that every valid checksum on
- * disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated
- * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer
- * uses no journal. Three rules keep the stored checksums consistent with the data:
+ * A writer that stores this node's checksum state on the members, so that every valid checksum on disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer uses no journal. Three rules keep the stored checksums consistent with the data. <ul> <li>A write to a chunk makes some checksum pages outdated. A chunk's bitmap bit stays set until the affected checksum pages are durably marked as outdated. <li>A checksum page stays marked as outdated until it is durable on all members and has no new checksums pending in memory. <li>Checksum pages change only while every role has an in-sync member. A rebuild copies all checksum pages to the member that is being rebuilt. </ul>
  *
- * <ul>
- *   <li>A write to a chunk makes some checksum pages outdated. The chunk's bitmap bit is not
- *       cleared until all of those pages are durably marked as outdated.
- *   <li>A page's outdated mark is cleared only when the page is durable on all members and no new
- *       checksum for the page is pending in memory.
- *   <li>Checksum pages change only if every role is in sync. A member that is rebuilt receives all
- *       pages.
- * </ul>
- *
- * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
- * only the node that is currently permitted to copy between members may call {@link #store}.
+ * <p>Threading: any thread may call this class, but not from inside the {@code MemberIoQuiesceGate}. On a shared array, only the node that is currently permitted to copy between members may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -148,8 +135,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the marks for outdated pages that a member may not have yet. The next flush makes the
-   * marks durable.
+   * Writes the marks that flag checksum pages as outdated, if a member may still lack those marks. The next flush makes the marks durable.
    */
   void writeMarks() throws IOException {
     writeMarks(false);
@@ -174,16 +160,14 @@ final class ChecksumWriter {
   }
 
   /**
-   * Reads a slot's marks for outdated pages from the members, and adds them to this node's marks in
-   * memory.
+   * Reads from the members which checksum pages the given slot has marked as outdated. This node then marks the same pages as outdated in memory.
    */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
   /**
-   * Makes this node's outdated-page marks durable. After the marks are durable, clears the marks of
-   * the given slots.
+   * Makes this node's marks for outdated checksum pages durable, and then clears the marks in the given slots.
    */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -289,8 +273,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether the data that a page covers has not been written for several seconds, so that
-   * its bitmap bits are clear.
+   * Returns whether the data covered by a checksum page is idle. Data is idle if its bitmap bits are clear, which happens after several seconds without a write.
    */
   boolean isIdle(int page) {
     SectorRange range = table.area().rangeOf(page);

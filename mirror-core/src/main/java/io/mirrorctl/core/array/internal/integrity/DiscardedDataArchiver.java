@@ -11,10 +11,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A collector that archives copies of data before recovery overwrites them. The collector receives
- * the copies that recovery cannot prove to be incorrect. The archive lets an operator restore a
- * copy if recovery chose wrongly. Recovery starts during assembly, before an archive can be
- * attached, so the first copies wait in memory.
+ * A collector that archives copies of data before recovery overwrites them. The collector receives each overwritten copy that might have been the correct one. The archive lets an operator restore a copy if recovery chose wrongly. The first copies wait in memory, because recovery starts during assembly, when no archive is attached yet.
  *
  * <p>Threading: any thread.
  */

@@ -17,10 +17,7 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * An extent reader that verifies holes before it reports them. A backup tool does not read holes,
- * so a member that has lost data must not be the only evidence for a hole. If the array has
- * checksums, a hole must be confirmed by all other in-sync members or by the checksums. An
- * unconfirmed hole is reported as data, which is verified when it is read.
+ * An extent reader that verifies holes before it reports them. A member that has lost data may report a false hole, and a backup tool would skip that range. If the array has checksums, a hole must therefore be confirmed by all other in-sync members or by the checksums. An unconfirmed hole is reported as data, so that it is verified when a client reads it.
  *
  * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
  */

@@ -42,8 +42,7 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether the checksum computation has ever reached this block. For newly added space the
-   * result is false, and the members are expected to differ there.
+   * Returns whether the checksum computation has ever reached this block. The result is false for space that was recently added to the array, where the members are expected to differ.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

@@ -20,13 +20,9 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A reconciler that compares the in-sync members before a range is copied. The reconciler writes
- * the data that {@link RepairSourceSelector} selects to the member that will be the source of the
- * copy. If no valid checksum confirms the choice, the sectors are first listed as uncertain in the
- * {@link DamageLog}, and the other copies are archived.
+ * A reconciler that compares the in-sync members before a range is copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to the source member, from which the range is then copied. If no valid checksum confirms the selected data, the reconciler takes two precautions before writing. It lists the sectors as uncertain in the {@link DamageLog}, and archives the other copies.
  *
- * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
- * resync window.
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a resync window.
  */
 public final class MemberCopyReconciler {
   /** Identifies the member that serves reads of a range. */
@@ -171,9 +167,7 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Lists as uncertain the blocks in which only a returning member matches the checksum. The
-   * in-sync copy may be corrupt, but it may also have been written just before a restart, so the
-   * returning member's copy must not be chosen.
+   * Records a block as uncertain if its checksum matches only the copy on a returning member. The returning member's copy must not be chosen, because the in-sync copy may be newer rather than corrupt. An in-sync copy can fail its checksum if it was written just before a restart.
    */
   private void listReturningCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

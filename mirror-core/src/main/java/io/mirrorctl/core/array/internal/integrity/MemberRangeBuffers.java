@@ -101,7 +101,9 @@ public final class MemberRangeBuffers implements AutoCloseable {
     return range;
   }
 
-  /** Returns the image of each member. The buffers are not copied, so changes to them persist. */
+  /**
+   * Returns the buffer that holds each member's data. This method returns the original buffers, so any changes that the caller makes affect this object.
+   */
   public Map<MirrorLeg, ByteBuffer> images() {
     return Collections.unmodifiableMap(images);
   }

@@ -9,28 +9,23 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * A record of this node's writes to sectors that another node has recently checked for damage. The
- * other node's findings arrive seconds after its check. A finding is obsolete if this node has
- * overwritten the sector in the meantime. A node finds damage only inside its resync window, so a
- * write supersedes the findings if it happens after that window has ended.
+ * A record of this node's writes to sectors that another node has recently checked for damage. The other node's damage reports arrive several seconds after its check. A damage report is obsolete if this node has overwritten the sector since the check. A node checks for damage only inside its resync window. A write therefore makes a damage report obsolete if it happens after the checking node's window has ended.
  *
  * <p>Threading: any thread; no method blocks.
  */
 final class PostScrubWriteTracker {
   /**
-   * The number of sweep intervals for which writes are remembered. A finding takes at most one
-   * sweep to be saved and one sweep to be read.
+   * The number of sweep intervals for which writes are remembered. A node needs at most one sweep to save a damage report, and other nodes need at most one more to read it.
    */
   private static final int SWEEPS = 4;
 
   /**
-   * The maximum number of written ranges in one interval. Further writes are ignored, which at
-   * worst leaves an obsolete finding listed.
+   * The maximum number of written ranges that are tracked in one sweep interval. Writes beyond the limit are not tracked; at worst, an obsolete scrub finding then stays listed.
    */
   private static final int MAX_RANGES = 4096;
 
   /**
-   * The resync windows that ended during one sweep interval, and the later writes to their sectors.
+   * The record of one interval between bitmap sweeps. The record holds the resync windows that ended during the interval, and any later writes inside those windows.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -53,8 +48,7 @@ final class PostScrubWriteTracker {
   }
 
   /**
-   * Forgets the writes to a range that is being checked, because any new findings there are more
-   * recent than those writes.
+   * Forgets the earlier writes to a range that is being checked. The earlier writes no longer matter, because the findings of the check are more recent.
    */
   synchronized void examining(SectorRange range) {
     for (Interval interval : intervals) {

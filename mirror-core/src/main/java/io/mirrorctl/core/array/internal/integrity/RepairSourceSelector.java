@@ -8,24 +8,11 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The rules that select the source among the copies of one block. Resync, rebuild, grow, read
- * repair, verified reads, {@code check --mend} and {@code repair} all use these rules.
+ * The rules that decide which copy of a block is the source for a repair. Resync, rebuild, grow, read repair, verified reads, {@code check --mend} and {@code repair} all use these rules.
  *
- * <p>The rules maintain invariant I15: data that matches its checksum is never overwritten by data
- * that does not, unless a client may have written the block since the checksum was computed.
+ * <p>The rules maintain invariant I15: data that matches its checksum is never overwritten by data that does not. The invariant does not apply if a client may have written the block since the checksum was computed. The first rule that applies selects the copy: <ol> <li>A copy that matches a valid checksum wins, whichever member holds it. <li>If a client may have read the block, the copy on the member that serves reads wins (I10). <li>A copy wins if a majority of the in-sync members hold it. Without a majority, a copy that matches the last known checksum wins. As a last resort, the member that serves reads supplies the copy. </ol>
  *
- * <ol>
- *   <li>A copy that matches a valid checksum wins, whichever member holds it.
- *   <li>Otherwise, if a client may have read the block, the copy on the member that serves reads
- *       wins (I10).
- *   <li>Otherwise, the copy that a majority of the in-sync members hold wins. Without a majority, a
- *       copy that matches the last known checksum wins, and failing that, the copy on the member
- *       that serves reads.
- * </ol>
- *
- * <p>Only the first rule proves that the chosen copy is correct. The other rules preserve flushed
- * writes only because every in-sync member has those writes, so these rules must never be applied
- * to a member that is being rebuilt.
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. Without a valid checksum, flushed writes are preserved only because every in-sync member has them. The rules that work without a valid checksum must never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}
@@ -40,8 +27,7 @@ final class RepairSourceSelector {
   }
 
   /**
-   * Chooses among the copies of in-sync members when no valid checksum decides.
-   *
+   * Chooses among the copies of in-sync members when no valid checksum identifies the correct one.
    * @param reader the member that serves reads of the block
    * @param lastKnown a checksum that a later write may have superseded
    */

@@ -4,8 +4,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 
 /**
- * The action that permanently stops the I/O of an array on this node, as {@link ArrayControl#halt}
- * specifies.
+ * A helper that permanently stops an array's I/O on this node; see {@link ArrayControl#halt}.
  */
 public final class ArrayIoHalter {
   private final MemberIoQuiesceGate gate;

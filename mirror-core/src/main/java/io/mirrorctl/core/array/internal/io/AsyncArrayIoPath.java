@@ -332,9 +332,7 @@ public final class AsyncArrayIoPath {
     }
 
     /**
-     * Returns whether the data that was read may still be rolled back. The order of the checks
-     * matters, because a failed write marks its range for resync before it stops being counted as
-     * in flight.
+     * Returns whether the data that was read may still be rolled back. The order of the checks matters, because a failed write first marks its range for resync and only then stops counting as in flight.
      */
     private boolean mayBeUndone() {
       try {

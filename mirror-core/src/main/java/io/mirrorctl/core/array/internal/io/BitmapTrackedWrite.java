@@ -65,8 +65,7 @@ public final class BitmapTrackedWrite {
   }
 
   /**
-   * Registers the write while the bits of its range are not yet durable; see {@link
-   * WriteIntentBitmap#startFirstWrite}.
+   * Registers a write whose bitmap bits are not durable yet; see {@link WriteIntentBitmap#startFirstWrite}.
    */
   boolean startFirst(Batch batch, BitmapWaiter hearer) {
     return bits.startFirstWrite(range, batch, hearer);

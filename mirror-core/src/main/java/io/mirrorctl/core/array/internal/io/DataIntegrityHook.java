@@ -6,15 +6,16 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * A hook through which a higher layer, such as checksums, observes the data of writes and verifies
- * the data of reads. While that feature is disabled, every read passes verification.
+ * A hook that lets a higher layer, such as checksums, observe written data and verify read data. While the higher layer is disabled, every read passes verification.
  *
- * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
+ * <p>Offsets are in bytes from the start of the array. The data in a buffer starts at the buffer's position, and the hook leaves the position unchanged.
  *
- * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
+ * <p>Threading: any thread. A method can block only if it declares {@link IOException}.
  */
 public interface DataIntegrityHook {
-  /** Announces a write, and returns the action to run after it has succeeded on the members. */
+  /**
+   * Announces a write, and returns a callback to run once the write has succeeded on the members.
+   */
   Runnable writing(ParallelMemberIo.Write write);
 
   /**
@@ -36,8 +37,7 @@ public interface DataIntegrityHook {
   void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
 
   /**
-   * Verifies a read for a caller that holds the range lock, and releases that lock temporarily if a
-   * repair requires it. Returns whether the caller has to repeat the read.
+   * Verifies a read for a caller that holds the range lock. If a repair requires it, this method releases the range lock temporarily. Returns whether the caller has to repeat the read.
    */
   boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
 }

@@ -31,9 +31,7 @@ import java.util.Set;
  */
 public final class MirroredWriteOperation {
   /**
-   * The array state that a write needs. The context holds the members, the {@code
-   * MemberIoQuiesceGate} and the {@code SuspendedWriteRanges}. The gate and the suspended ranges
-   * must both admit a write.
+   * The array state that a write needs. The context holds the members, the {@code MemberIoQuiesceGate} and the {@code SuspendedWriteRanges}. A write may start only when the gate is open and its range is not suspended.
    */
   public record Context(
       MemberSetManager members,
@@ -44,7 +42,9 @@ public final class MirroredWriteOperation {
   /** The durability that an operation guarantees. */
   public enum Durable {
     NOTHING,
-    /** The data that the operation writes becomes durable. */
+    /**
+     * Only the operation's own data becomes durable.
+     */
     ITSELF,
     /** All earlier writes become durable. */
     EVERYTHING;
@@ -317,9 +317,7 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns the outcome of an attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}. Outside the gate, a member change could complete first, and the
-   * caller would not notice that the attempt skipped a member.
+   * Returns the outcome of an attempt in which no member failed. The caller must be inside the {@link MemberIoQuiesceGate}, so that no change of members can complete before this call. A completed change would hide the fact that the attempt skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
@@ -362,9 +360,7 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link
-   * SuspendedWriteRanges}. During a wait for a member change or a resync window, the operation is
-   * not registered with either object.
+   * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link SuspendedWriteRanges}. The operation stays unregistered while it waits for a member change or a resync window.
    */
   private void enter() throws IOException {
     gate.enter();

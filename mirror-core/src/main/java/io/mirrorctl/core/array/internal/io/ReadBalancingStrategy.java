@@ -102,9 +102,7 @@ public enum ReadBalancingStrategy {
   }
 
   /**
-   * Computes the hash that assigns each {@code UNIT_BYTES} region of the array to a member for
-   * reading. All nodes must use the same hash function. Changing the function requires a new
-   * version number in the parameters for joining the cluster.
+   * Computes the hash that selects the member from which a region of the array is read. Each region is {@code UNIT_BYTES} long. All nodes must use the same hash function. If the hash function changes, the version number in the cluster's join parameters must change too.
    */
   private static long hash(MirrorLeg leg, long unit) {
     var uuid = leg.member().uuid();

@@ -110,9 +110,7 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether another responsive member has the same data, so that the read need not wait for
-   * the selected member. The result is false if other nodes may be writing, because the members may
-   * then differ.
+   * Returns whether the read could use another responsive member with the same data instead of waiting for the selected member. The result is false if other nodes may be writing, because the members may then differ.
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1

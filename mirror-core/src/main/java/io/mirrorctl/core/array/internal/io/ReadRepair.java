@@ -247,8 +247,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece. Each piece is read from the member that normally serves the
-   * piece. The caller must hold both the range lock and a resync window for the range.
+   * Fills the buffer piece by piece. Each piece is read from the member that normally serves reads at that offset. The caller must hold both the range lock and a resync window for the range.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -296,7 +295,9 @@ public final class ReadRepair {
     members.awaitSettled();
   }
 
-  /** Reads from another member. Returns the next failure, or null once the buffer is filled. */
+  /**
+   * Reads from another member. Returns null if the buffer was filled, or the failure if this read failed too.
+   */
   private ParallelMemberIo.Failure readOther(
       long offset, ByteBuffer into, Set<Member> failed, Member asked, ParallelMemberIo.Failure last)
       throws IOException {

@@ -110,9 +110,7 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Returns the sectors that a byte range touches, rounded outward to the largest possible sector
-   * size. The rounding keeps the result valid if the sector size increases during the wait for the
-   * range lock.
+   * Returns the sectors that a byte range touches, rounded outward to the largest possible sector size. The sector size may increase while the caller waits for the range lock, but the rounded range stays valid.
    */
   public static SectorRange blocks(long offset, long length) {
     long start = blockDown(offset);
@@ -191,7 +189,7 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Returns the extents of a range. An unaligned range is reported as containing data throughout.
+   * Returns the extents of a range. An unaligned range is reported as a single data extent.
    */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     data.checkRequest(offset, length);

@@ -17,16 +17,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * A list of the ranges that other nodes are copying, which are called resync windows. This node
- * must not write inside another node's resync window (invariant I3). The list also tracks this
- * node's writes in flight, so that this node can report when the writes have completed. A write
- * checks for resync windows and registers itself in one atomic step. With two separate steps,
- * another node could announce a window between the check and the registration.
+ * A list of resync windows, which are the ranges that other nodes are copying. This node must not write inside another node's resync window (invariant I3). The list also tracks this node's writes in flight, so that this node can report when the writes have completed. A write checks for resync windows and registers itself in one atomic step. If the check and the registration were separate steps, another node could announce a window between them.
  *
- * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the
- * given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A thread
- * with a registered write may wait only for the members that the thread accesses. The thread must
- * deregister the write before any other wait, such as a wait for a member failure to be recorded.
+ * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. While its write is registered, a thread may wait only for its own I/O on the members. The thread must deregister the write before it waits for anything else, such as the recording of a member failure.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -67,7 +60,9 @@ public final class SuspendedWriteRanges {
     listener = receiver;
   }
 
-  /** Returns whether other nodes may copy ranges of the array. */
+  /**
+   * Returns whether the array is shared with other nodes, which may resync or rebuild ranges of it.
+   */
   boolean isShared() {
     return shared;
   }
@@ -163,8 +158,7 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Sets the ranges that the node in the given slot is copying, and waits until this node has no
-   * write in flight in those ranges.
+   * Sets the ranges that the node in the given slot is copying. This method then waits for this node's in-flight writes to those ranges.
    */
   public void suspend(int slot, List<SectorRange> ranges) {
     lock.lock();

@@ -231,9 +231,7 @@ public final class ArrayResizer {
   }
 
   /**
-   * Resizes the bitmap to match the array again after an attempt to grow the array has failed. A
-   * failure of this method means that the array is being stopped. The next node that assembles the
-   * array uses the size in the superblocks.
+   * Restores the bitmap to the array's size after a failed attempt to grow the array. This method fails only if the array is being stopped. The next node that assembles the array uses the size in the superblocks.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -259,8 +257,7 @@ public final class ArrayResizer {
   }
 
   /**
-   * Records the new size in the superblocks. This method checks the array's state again, because a
-   * dead node's unfinished change may have been completed since the first check.
+   * Records the new size in the superblocks. This method checks the array's state a second time. Since the first check, a node may have completed a change that a dead node left unfinished.
    */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

@@ -52,8 +52,7 @@ public final class AutomaticReAdd {
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * How long the nodes that can reach a disk are expected to take, at most, to become ready for the
-   * re-add.
+   * The maximum expected time for other nodes to get ready to re-add a disk that they can reach.
    */
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 
@@ -233,8 +232,7 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. A node that never
-   * opened the faulty member can add a new disk at the same address.
+   * Removes each faulty member whose address now belongs to another member. Two members can share an address if a node adds a new disk there without ever having opened the faulty member.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

@@ -16,12 +16,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
- * reports each disk that does not respond in time, so that the array can fail the disk.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog reports each disk that does not respond in time, so that the array can fail the disk.
  *
- * <p>The watchdog measures time in timer ticks, and a delayed tick counts as at most two ticks. If
- * the process is stopped or the machine is suspended, the pause therefore does not count toward a
- * disk's timeout.
+ * <p>The watchdog measures time by counting timer ticks, and counts even a long delay between two ticks as at most two ticks. A disk therefore does not time out merely because the process was stopped or the machine was suspended.
  *
  * <p>Threading: any thread.
  */
@@ -243,8 +240,7 @@ public final class DiskWatchdog {
     private static final long NANOS_PER_BYTE = 250;
 
     /**
-     * The estimated 99th percentile of the read latency. A read that is slower than the estimate
-     * raises it, and a faster read lowers it. One increase is as large as 99 decreases.
+     * The estimated 99th percentile of the read latency. A read that is slower than the estimate raises it, and a faster read lowers it. One slow read raises the estimate as much as 99 fast reads lower it.
      */
     private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
 

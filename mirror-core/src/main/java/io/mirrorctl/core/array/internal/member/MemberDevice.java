@@ -551,8 +551,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers do not advance if all requests are
-   * still waiting for the lease and none has been submitted.
+   * Advances the timers of the requests in flight. The timers are paused while no request has reached the disk because all of them are waiting for the lease.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
@@ -583,8 +582,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns whether the session with the disk server is lost and a caller has already waited for
-   * the given time.
+   * Returns whether the disk server session is lost and a request has been waiting for at least the given time.
    */
   public boolean isUnreachableFor(long nanos) {
     return detector.isSilentFor(nanos)

@@ -149,9 +149,7 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Starts the operation like {@link #run}, but does not wait. The operation starts on all members
-   * with the next {@link Batch#submit}.
-   *
+   * Starts the operation like {@link #run}, but does not wait. The next call of {@link Batch#submit} starts the operation on all members.
    * @param legs the members; must not be empty
    * @param ended called with the failures, on a thread that must not block
    */
@@ -236,8 +234,7 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Returns whether a member reports, without being read, that the whole range contains zeroes. A
-   * member that cannot report this is assumed to hold data.
+   * Returns whether a member reports that the whole range contains zeroes. This method does not read the data. If the member cannot report its zeroed ranges, it is assumed to hold data.
    */
   public static boolean isHole(MirrorLeg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();

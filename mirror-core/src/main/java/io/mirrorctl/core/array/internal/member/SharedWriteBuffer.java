@@ -38,8 +38,7 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Returns the data, which is valid only until the write completes. The result is the pinned copy
-   * if there is one, and otherwise the caller's buffer.
+   * Returns the data, which is valid only until the write completes. If {@code pin} has copied the data, this method returns the copy; otherwise it returns the caller's buffer.
    */
   public synchronized ByteBuffer source() {
     return (pinned ? copy : callers).duplicate();

@@ -84,7 +84,9 @@ final class MemberFailureRecorder {
     changed.signalAll();
   }
 
-  /** Starts an attempt to record the member failures, if one is needed and none is in progress. */
+  /**
+   * Starts recording the member failures, unless no failure needs recording or an attempt is already in progress.
+   */
   void request() {
     if (running || !unsettled) {
       return;

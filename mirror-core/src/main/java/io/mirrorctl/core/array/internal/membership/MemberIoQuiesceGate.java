@@ -130,8 +130,7 @@ public final class MemberIoQuiesceGate {
   }
 
   /**
-   * Returns whether I/O is suspended. The result is already true when a suspension is still waiting
-   * for requests to complete.
+   * Returns whether I/O is suspended. The result is true as soon as a suspension is requested, even if requests are still in flight.
    */
   boolean isHeld() {
     lock.lock();

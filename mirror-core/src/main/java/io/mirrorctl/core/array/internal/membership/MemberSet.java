@@ -117,8 +117,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns the disks that were not in the given earlier set, and the members that start receiving
-   * writes.
+   * Returns the members that have been added since the given earlier set, or that have started to receive writes since then.
    */
   List<Member> incoming(MemberSet before) {
     List<MirrorLeg> first = newlyReceiving(before);
@@ -189,9 +188,7 @@ public final class MemberSet {
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks. On any one member, a resulting part is
-   * either entirely valid or entirely invalid. Each part can therefore be read from a single
-   * member.
+   * Splits the sectors at the boundaries of bad blocks. No returned range mixes valid and invalid sectors on the same member. Each returned range can therefore be read from a single member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());

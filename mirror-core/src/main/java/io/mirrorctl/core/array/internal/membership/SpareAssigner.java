@@ -75,10 +75,7 @@ public final class SpareAssigner {
   }
 
   /**
-   * Returns the set with its vacant roles filled, as part of a change that is made for another
-   * reason. In a clustered array, spares are activated only by a dedicated change. A node that
-   * cannot reach the spare may refuse the activation, and that refusal must not block an unrelated
-   * change.
+   * Returns the given set with spares assigned to its vacant roles, as part of an unrelated change. In a clustered array, spares are activated only by a dedicated change. A node may refuse a spare that it cannot reach, and the refusal must not block an unrelated change.
    */
   MemberSet filledIn(MemberSet set) {
     return areTaken && !shared ? set.withRolesFilled() : set;

@@ -181,8 +181,7 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns a member's state after a failure. A device that has only lost unflushed writes is
-     * kept.
+     * Returns a member's state after a failure. A member stays in the array if its only failure was the loss of unflushed writes.
      */
     static MemberState stateAfter(ParallelMemberIo.Failure failure) {
       if (!failure.isCacheLoss()) {
@@ -211,21 +210,21 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns whether the member stays in its current state, apart from the sectors that it logs as
-     * bad.
+     * Returns whether the member keeps its current state and only adds sectors to its bad-block log.
      */
     boolean stays() {
       return !bad.isEmpty();
     }
 
-    /** Returns whether the member is out of use for all nodes, or is about to be. */
+    /**
+     * Returns whether all nodes have stopped using the member, or are about to stop.
+     */
     boolean isFinal() {
       return !stays() && !isSuspect();
     }
 
     /**
-     * Returns whether the member remains in use although it has lost writes that it had
-     * acknowledged.
+     * Returns whether the member remains in use although it has lost acknowledged writes.
      */
     boolean isIncomplete() {
       return !stays() && next.receives();
@@ -242,7 +241,9 @@ final class UnrecordedMemberFailures {
     }
   }
 
-  /** The member failures that one change of members records, each with its consequence. */
+  /**
+   * The member failures that are recorded together in one change of the member set. Each failure is mapped to its consequence for the member.
+   */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
     /** Returns the member set that results from recording these failures. */
@@ -268,9 +269,7 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Adds the bad sectors to the members' bad-block logs. Sectors that are bad on all members of
-     * the next set are not logged at all. A write to such sectors detects the fault, and its client
-     * receives the error.
+     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if it is bad on all members of the next set. A client that writes to an unlogged bad sector runs into the fault and receives the error.
      */
     void logBadBlocks(MemberSet next) {
       for (MirrorLeg leg : next.legs()) {

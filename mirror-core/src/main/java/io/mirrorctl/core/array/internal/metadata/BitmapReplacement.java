@@ -17,10 +17,7 @@ import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 
 /**
- * The replacement of the bitmap on the members of an array that is being stopped. Replacing an
- * existing bitmap takes two stops, because the old and the new bitmap would occupy the same
- * location. The first stop removes the old bitmap, and the second creates the new bitmap. The slots
- * are written before the superblocks that refer to them, and the superblocks are authoritative.
+ * The procedure that replaces the bitmap on the members when an array stops. To replace an existing bitmap, the array must stop twice, because the old and the new bitmap would occupy the same location. The old bitmap is removed when the array first stops, and the new bitmap is created when it stops again. The bitmap slots are written before the superblocks. The superblocks determine which bitmap is in effect.
  */
 public final class BitmapReplacement {
   private final NextBitmap next;
@@ -78,8 +75,7 @@ public final class BitmapReplacement {
   }
 
   /**
-   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no such log on
-   * clustered arrays.
+   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no bad-block log on clustered arrays.
    */
   private boolean isOverLog(Superblock own) {
     long log = own.superOffset() + own.bblogOffset();

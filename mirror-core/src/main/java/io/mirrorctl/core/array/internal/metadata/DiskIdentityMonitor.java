@@ -28,11 +28,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The registry of the disks that an array expects to find behind its member devices. After a lost
- * connection, the device that responds must {@linkplain MemberVerifier prove} that it is the
- * expected disk; otherwise the array treats the disk as offline. Local disks have no connection and
- * are {@linkplain #check checked} periodically instead, because a member file may have been
- * overwritten with another file, or a volume may have been given different storage.
+ * The registry of the disks that an array expects to find behind its member devices. After a lost connection, the responding device must {@linkplain MemberVerifier prove} that it is the expected disk. The array treats a disk as offline if this proof fails. Local disks have no connection to lose, so they are {@linkplain #check checked} periodically. A local disk can change if its file is overwritten with another file, or if its volume is given different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
@@ -43,8 +39,7 @@ public final class DiskIdentityMonitor {
   private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * How long a disk may lack the writes of other nodes. The period is longer than the time that a
-   * node takes to stop using an array after losing access to a disk.
+   * How long a disk may lack the writes of other nodes. This grace period is long enough for a node that has lost access to a disk to stop using the array.
    */
   private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
@@ -56,13 +51,11 @@ public final class DiskIdentityMonitor {
      */
     BRIEF,
     /**
-     * Also checks that the disk has the writes of other nodes, but reports missing writes only
-     * after a grace period.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes. Missing writes of other nodes are reported only after a grace period.
      */
     PATIENT,
     /**
-     * Also checks that the disk has the writes of other nodes, which detects a disk that is only a
-     * copy of the member.
+     * Also checks that the disk contains the writes of other nodes. The extra check detects a disk that is only a copy of the member.
      */
     CLOSE
   }
@@ -90,10 +83,7 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Starts expecting the given disk behind the device, even if its superblock has yet to be
-   * written. If the connection is lost before the superblock is written, the operation on the disk
-   * fails.
-   *
+   * Records which disk the device is expected to lead to. The disk does not need to have a superblock yet. If the connection is lost before the superblock is written, the operation on the disk fails.
    * @param uuid the disk's device UUID
    */
   public void add(BlockDevice device, UUID uuid) {
@@ -110,9 +100,7 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Starts expecting a member whose superblock has been read. The disk is verified immediately,
-   * because the device may have reconnected since that read.
-   *
+   * Starts monitoring the identity of a member whose superblock has already been read. The disk is verified immediately, because the device may have reconnected since the superblock was read.
    * @throws ArrayException if the device now refers to a different disk
    */
   public void add(Member member) throws ArrayException {
@@ -209,8 +197,7 @@ public final class DiskIdentityMonitor {
     private volatile long lookedAt = ticker.read();
 
     /**
-     * The time at which the disk was first found to lack other nodes' writes but none of this
-     * node's writes. The value is null if the other nodes' writes are not missing.
+     * The time at which the disk was first seen to lag. A disk lags if it has all of this node's writes but lacks writes from other nodes. The value is null while the disk has the other nodes' writes.
      */
     private volatile @Nullable Long laggingSince;
 

@@ -130,8 +130,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
   }
 
   /**
-   * Writes a pending change of the bitmap kind, which happens at the array's last change before it
-   * stops.
+   * Writes the new bitmap if a change of the bitmap kind is pending. The bitmap kind changes during the last change of members before the array stops.
    */
   private List<ParallelMemberIo.Failure> changeBitmap(MemberSet next) {
     Optional<BitmapReplacement> change = superblocks.bitmapChange();

@@ -48,7 +48,9 @@ public final class MetadataAreas {
         .orElse(List.of(slots.range()));
   }
 
-  /** Returns the location of a member's damage record, or empty if it has no room for one. */
+  /**
+   * Returns the location of a member's damage record, or empty if the member has no room for a record.
+   */
   public Optional<DamageRecordArea> damageArea(Member member) {
     Superblock own = member.superblock();
     return OwnershipClaimArea.fits(member.device())

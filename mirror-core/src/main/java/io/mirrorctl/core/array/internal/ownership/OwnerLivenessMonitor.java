@@ -14,11 +14,7 @@ import java.util.UUID;
 import java.util.function.LongSupplier;
 
 /**
- * A monitor that determines whether another owner's ownership record (claim) is live or abandoned.
- * A claim is live if its block has changed since the monitor first saw it. A claim is silent if its
- * block has not changed for more than three of the owner's renewal intervals. The monitor counts at
- * most one renewal interval between two polls, because a stall of this host or of the disk may also
- * have kept the owner from writing.
+ * A monitor that determines whether another owner is still renewing its ownership record (claim) or has abandoned it. A claim is live if its on-disk block has changed since the monitor first read it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A long gap between two polls counts as only one renewal interval. The gap is capped because a stall of this host or the disk may have kept the owner from writing too.
  *
  * <p>Threading: thread-safe.
  */
@@ -51,11 +47,12 @@ final class OwnerLivenessMonitor {
     NOTHING,
     /** An owner from another ensemble holds the claim and may be alive. */
     UNKNOWN,
-    /** An owner from another ensemble holds the claim and is renewing it. */
+    /**
+     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and that node is still renewing it.
+     */
     LIVING,
     /**
-     * An owner from another ensemble holds the claim, but has not renewed it for too long to be
-     * alive.
+     * An owner from another ensemble holds the claim, but stopped renewing it so long ago that the owner must be dead.
      */
     SILENT
   }
@@ -111,8 +108,7 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns whether the block belongs to an owner that must not use the array together with this
-   * node.
+   * Returns whether the ownership record names a foreign owner, with which this node must not share the array.
    */
   boolean isForeign(OwnershipClaimReadResult read) {
     return switch (read) {
@@ -124,7 +120,7 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns whether the block is held by an owner that may use the array together with this node.
+   * Returns whether the claim block belongs to an owner that may share the array with this node.
    */
   boolean isHeldByOwn(OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
@@ -143,7 +139,9 @@ final class OwnerLivenessMonitor {
     return 3L * intervalMillis(read) + MARGIN_MILLIS;
   }
 
-  /** Returns the interval at which the owner renews its claim, as far as it is known. */
+  /**
+   * Returns the interval at which the owner renews its claim, or a default if the interval is unknown.
+   */
   static int intervalMillis(OwnershipClaimReadResult read) {
     return block(read).map(OwnershipClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
   }

@@ -24,12 +24,13 @@ import java.util.UUID;
  * change on a disk, that disk is a copy.
  */
 public final class SharedDiskVerifier {
-  /** How long a node that is able to write may leave its claim unchanged. */
+  /**
+   * The time within which a node must renew its claim, provided that the node can write.
+   */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.INTERVAL_MILLIS;
 
   /**
-   * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's
-   * I/O was paused, and therefore that the other nodes' I/O was paused too.
+   * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this node's I/O must have been paused. A pause on this node means that I/O was paused on the other nodes too.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
@@ -63,7 +64,9 @@ public final class SharedDiskVerifier {
     /** The claim was renewed. */
     SAME_DISK,
     NOT_YET_KNOWN,
-    /** The claim was not renewed, although its node was able to write. */
+    /**
+     * The claim on this disk was not renewed, although the owning node was able to write.
+     */
     OTHER_DISK,
     /** The claim's node is gone. */
     NOTHING

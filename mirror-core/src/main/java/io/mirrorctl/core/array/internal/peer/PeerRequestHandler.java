@@ -81,8 +81,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final AtomicBoolean held = new AtomicBoolean();
 
   /**
-   * The members whose failure on this node has been reported to the node that paused this node's
-   * I/O.
+   * The members that have failed on this node and have already been reported. The reports go to the node that paused this node's I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 
@@ -155,10 +154,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Sets the sector from which the member's rebuild resumes. When a node re-adds a disk, it resets
-   * the disk's rebuild checkpoint if the rebuild cannot resume there. Some earlier releases do not
-   * reset the checkpoint, so this method uses the checkpoint only if all nodes are known to reset
-   * it.
+   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the disk's rebuild checkpoint if the checkpoint is no longer usable. Some earlier releases omit the checkpoint reset. This method therefore trusts the checkpoint only if every node is known to perform the reset.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(
@@ -362,8 +358,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Waits until no request is in flight on a member. Used for a member that this node had stopped
-   * using but that stays in the array.
+   * Waits until no request is in flight on a member. This method is called when a member stays in the array although this node had stopped using it.
    */
   private void awaitOutstandingRequests(Member member) {
     try {
@@ -394,8 +389,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Adopts a new member set. When a member starts receiving writes, every node first writes its
-   * bitmap slot to that member, before any other I/O goes to it.
+   * Adopts a new member set. Before a node sends any other I/O to a member that starts receiving writes, the node copies its bitmap slot to that member.
    */
   private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();
@@ -418,8 +412,7 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Writes this node's slot to a member again, because the member may lack bits that were set while
-   * it received no writes.
+   * Writes this node's bitmap slot to a member again. The member may have missed bitmap updates while it was not receiving writes.
    */
   private void introduceAgain(MirrorLeg leg) throws IOException {
     Optional<ParallelMemberIo.Failure> failure =

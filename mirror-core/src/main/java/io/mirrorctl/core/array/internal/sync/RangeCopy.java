@@ -45,13 +45,7 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The copy step of a resync or rebuild, which copies one range between members. The source is the
- * member that serves reads, unless {@link LateWriteRanges} requires another source. The range is
- * locked, so no write can intervene. A target that returns an error is marked as faulty. If the
- * source cannot be read, the next member is used, and the source is marked as faulty unless it can
- * be repaired. A member that is being rebuilt receives all readable data, and records the
- * unreadable sectors in its bad-block log. If the array has checksums, {@link MemberCopyReconciler}
- * first writes the correct data to the source.
+ * The step of a resync or rebuild that copies one range between members. The source is the member that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked during the copy, so no write can intervene. A target member that returns an error is marked as faulty. If the source cannot be read, the data is read from the next member. An unreadable source is repaired if possible, and is otherwise marked as faulty. A member that is being rebuilt receives all readable data, and records the unreadable sectors in its bad-block log. If the array has checksums, {@link MemberCopyReconciler} writes the correct data to the source before the copy.
  */
 public final class RangeCopy {
   /**
@@ -169,9 +163,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Records the lost sectors in the bad-block logs of the targets, and returns whether all targets
-   * have logged the sectors. On a clustered array, logging requires a change on all nodes. A member
-   * whose log has no room for the sectors is marked as faulty.
+   * Records the lost sectors in the bad-block logs of the target members, and returns whether all targets have logged the sectors. On a clustered array, all nodes must take part in a change to a bad-block log. A member whose log has no room for the sectors is marked as faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
     List<Member> lacking =
@@ -218,8 +210,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns whether the members must be compared, because a source that matches the expected
-   * checksums may still have incorrect data.
+   * Returns whether the members must be compared with each other. A comparison can be necessary because the source may hold incorrect data even if it matches the expected checksums.
    */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
@@ -240,7 +231,9 @@ public final class RangeCopy {
     }
   }
 
-  /** Reconciles the in-sync members in a range that is not copied. */
+  /**
+   * Resolves differences between the in-sync members in a range that the pass does not copy.
+   */
   void reconcile(ChecksumComponents kept, SectorRange range) throws IOException {
     AlignedRangeSplitter.forEach(
         range.startBytes(),
@@ -345,10 +338,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Copies a range that no single member holds completely, by reading each piece from the member
-   * that serves its reads. Writes nothing if the set of members has changed in the meantime,
-   * because reads may then go to another member.
-   *
+   * Copies a range for which no single member has all the data. Each piece of the range is read from the member that normally serves that piece. Nothing is written if the set of members changes during the copy, because a different member may then serve the reads.
    * @param unreadable the source's read error; empty if no member holds the whole range
    */
   private Result copyByPieces(
@@ -415,8 +405,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns whether the member's bad-block log already marks this range, or can do so while the
-   * member is being rebuilt.
+   * Returns whether the member's bad-block log already lists this range or can accept it. Only a member that is being rebuilt can accept a new range.
    */
   private boolean canRecordBadBlocks(MirrorLeg leg, SectorRange range) {
     Member member = leg.member();
@@ -445,8 +434,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns the member that serves reads of the range, among the members that hold the whole range.
-   * Members without a late write in the range are preferred.
+   * Returns the source member for copying the range. The source is chosen as for a read, but only from members that have valid data for the whole range. Members without a late write in the range are preferred.
    */
   private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
     Predicate<MirrorLeg> whole =
@@ -477,11 +465,7 @@ public final class RangeCopy {
   }
 
   /**
-   * The ranges in which a late write of this node may have overwritten newer data, grouped by
-   * member. A late write is a write that completed after the node's lease had expired. The first
-   * time that an affected range is copied, the source is a member without a late write in that
-   * range, if one exists. Later copies of the range use the member that serves reads, as on every
-   * other node (invariant I10).
+   * The ranges in which this node's late writes may have overwritten newer data, grouped by member. A late write is a write that completed after the node's lease had expired. The first copy of an affected range reads from a member that had no late write there, if such a member exists. Later copies of the range use the member that serves reads, just as all other nodes do (invariant I10).
    *
    * <p>Threading: the same as for {@link RangeCopy}.
    */
@@ -500,14 +484,15 @@ public final class RangeCopy {
     }
 
     /**
-     * Splits the range at the boundaries of late writes. On each member, a late write covers either
-     * all of a resulting part or none of it.
+     * Splits the range at the boundaries of late writes (writes that completed after their node's lease had expired). After the split, no part is only partly covered by a late write on any member.
      */
     List<SectorRange> split(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());
     }
 
-    /** Returns whether this member received a late write in the range. */
+    /**
+     * Returns whether the given member received a late write in the range. A late write is one that completed after the writer's lease had expired.
+     */
     boolean affects(UUID member, SectorRange range) {
       return byMember.getOrDefault(member, BadBlockLog.EMPTY).overlaps(range);
     }

@@ -49,7 +49,9 @@ public final class SyncPass {
   private long openChunk = -1;
   private boolean openNeeded;
 
-  /** Whether the chunk that is being copied is also copied between the in-sync members. */
+  /**
+   * Whether the copy of the current chunk also makes the in-sync members identical to each other.
+   */
   private boolean openEqualized;
 
   /**
@@ -245,11 +247,7 @@ public final class SyncPass {
   }
 
   /**
-   * Reconciles the sectors that lie outside the current chunk but share checksum pages with that
-   * chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums
-   * of the neighboring sectors. A shared array skips this step, because the resync window does not
-   * cover the neighboring sectors. A shared array only reports any mismatches in those sectors
-   * later.
+   * Reconciles the neighboring sectors that share a checksum page with the current chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums of the neighboring sectors. A shared array skips this step, because the resync window does not cover the neighboring sectors. On a shared array, mismatches in the neighboring sectors are reported later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumComponents kept = checksums.kept().orElse(null);
@@ -274,8 +272,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether the set has the same members in the same states as when the pass began. A
-   * member that has lost writes counts as changed, even if its state has the same name.
+   * Returns whether the set has the same members in the same states as when the pass began. A member that has lost writes counts as changed, even if it is still in the same kind of state.
    */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
@@ -291,16 +288,14 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether nothing remains from this sector on, so that the next step is {@link #finish}.
+   * Returns whether the given sector is at or beyond the end of the pass, in which case the next step is {@link #finish}.
    */
   public boolean isAtEnd(long position) {
     return position >= sizeSectors;
   }
 
   /**
-   * Records on disk that everything below the given sector has been copied. The position must not
-   * be the end of the array, because after a crash a member counts as in sync if its recovery
-   * offset is the end of the array.
+   * Records on disk that everything below the given sector has been copied. The position must not be the end of the array. After a crash, a member would count as in sync if its recovery offset were at the end of the array.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -387,8 +382,7 @@ public final class SyncPass {
   }
 
   /**
-   * Fails the members that are being rebuilt, because a source could not be read and no other
-   * member holds its data.
+   * Fails the members that are being rebuilt. Called when the source member cannot be read and no other member has the data.
    */
   public void failRebuild(IOException cause) throws IOException {
     closeChunk(false);
@@ -433,9 +427,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member
-   * need not be in sync, because it may have lost writes in the meantime and may itself be under
-   * rebuild.
+   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member need not be in sync: it may have lost writes since the replacement began, and may itself be under rebuild.
    */
   private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
     return leg.receives()
