@@ -49,7 +49,7 @@ public final class AttachmentProcess {
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
     // The new process inherits the I/O flusher flag of this thread.
-    boolean _ = IoFlusherThreadFlag.markCurrentThread();
+    boolean _ = PrctlIoFlusherFlag.markCurrentThread();
     try {
       Process process =
           ExternalProgramRunner.builder(command(request))

@@ -195,7 +195,7 @@ public final class BlockDeviceAttachment implements Closeable {
     BlockDeviceAttachment attachment = null;
     boolean done = false;
     disableOomKiller();
-    ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
+    ReloadSignalHandler.handle(() -> {}); // There is no worker to replace yet.
     try {
       Optional<AttachedArray> left = AttachedArray.find(name);
       if (left.isPresent()) { // A process that was killed has left this attachment behind.
@@ -204,7 +204,7 @@ public final class BlockDeviceAttachment implements Closeable {
         left.get().deleteFiles();
       }
       attachment = new BlockDeviceAttachment(request, lock, env);
-      ReloadSignal.handle(attachment.supervisor::reload);
+      ReloadSignalHandler.handle(attachment.supervisor::reload);
       attachment.setUp(begun);
       done = true;
       return attachment;

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli;
 
-import io.mirrorctl.attach.IoFlusherThreadFlag;
+import io.mirrorctl.attach.PrctlIoFlusherFlag;
 import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
@@ -15,7 +15,7 @@ public final class Main {
 
   public static void main(String[] args) {
     if (servesWriteback(List.of(args))) {
-      IoFlusherThreadFlag.markProcess(); // This call may restart the JVM, so it comes first.
+      PrctlIoFlusherFlag.markProcess(); // This call may restart the JVM, so it comes first.
     }
     OutOfMemoryExit.prepare();
     LogSetup.takeOver();

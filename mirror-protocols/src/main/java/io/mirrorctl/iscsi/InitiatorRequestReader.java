@@ -233,7 +233,7 @@ final class InitiatorRequestReader {
     }
     int most = (int) Math.min(agreed.firstBurst(), task.expected());
     // No ping is sent while the unsolicited data is still expected.
-    task.expect(DataOut.unsolicited(length, Math.max(length, most)));
+    task.expect(DataOutTransfer.unsolicited(length, Math.max(length, most)));
     takeData(task);
     task.setDataTimeout(session.startDataTimeout(most));
     return null;
@@ -277,7 +277,7 @@ final class InitiatorRequestReader {
       boolean _ = pdu.drop();
       return null;
     }
-    DataOut data = task.dataOut();
+    DataOutTransfer data = task.dataOut();
     if (data == null || (task.isComplete() && task.moved() == 0)) {
       throw new ProtocolViolation("received data for a command that expects none");
     }

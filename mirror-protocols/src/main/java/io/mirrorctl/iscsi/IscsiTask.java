@@ -77,7 +77,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * The state of the Data-Out sequences. The field is volatile because the thread that requests the
    * data may differ from the thread that reads the data.
    */
-  private volatile @Nullable DataOut dataOut;
+  private volatile @Nullable DataOutTransfer dataOut;
 
   /** The ticker time at which the current sequence of {@link #dataOut} began. */
   private volatile long sequenceBegan;
@@ -236,11 +236,11 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /** Returns the state of the Data-Out sequences, or null if no data is expected. */
-  @Nullable DataOut dataOut() {
+  @Nullable DataOutTransfer dataOut() {
     return dataOut;
   }
 
-  void expect(DataOut sequences) {
+  void expect(DataOutTransfer sequences) {
     sequenceBegan = ticker.read();
     dataOut = sequences;
   }
@@ -249,7 +249,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is recent if it is younger than {@code InitiatorLivenessLease.LENGTH}.
    */
   boolean isArriving() {
-    DataOut sequences = dataOut;
+    DataOutTransfer sequences = dataOut;
     return sequences != null
         && !sequences.isOver()
         && ticker.read() - sequenceBegan < InitiatorLivenessLease.LENGTH.toNanos();
@@ -270,7 +270,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   /** Returns an R2T that requests the missing data, up to the given number of bytes. */
   Ready ask(int most) {
-    DataOut sequences = dataOut == null ? DataOut.solicitedOnly() : dataOut;
+    DataOutTransfer sequences = dataOut == null ? DataOutTransfer.solicitedOnly() : dataOut;
     int length = Math.min(most, wanted - received);
     long from = moved + received;
     Ready ready = new Ready(this, sequences.solicit(from, length), from, length);

@@ -64,7 +64,7 @@ final class Login {
 
   private final TextInput input = new TextInput();
   private final TextOutput output = new TextOutput();
-  private final OperationalKeys operational = new OperationalKeys();
+  private final IscsiOperationalParameters operational = new IscsiOperationalParameters();
 
   /**
    * The keys that were received in this login stage, plus the keys that identify the session. The login remembers the keys of the current stage so that it can detect duplicates.
@@ -179,7 +179,7 @@ final class Login {
     keys.keySet().removeAll(NAMES);
     if (stage == SECURITY) {
       peer.authentication().take(keys, output);
-      keys.forEach((key, value) -> output.put(key, OperationalKeys.early(key, value)));
+      keys.forEach((key, value) -> output.put(key, IscsiOperationalParameters.early(key, value)));
     } else {
       operational.take(keys, output);
     }
@@ -238,7 +238,7 @@ final class Login {
   }
 
   private LoginAnswer respond(LoginRequest request) throws LoginRefusal {
-    ByteBuffer text = output.next(OperationalKeys.DEFAULT_SEGMENT);
+    ByteBuffer text = output.next(IscsiOperationalParameters.DEFAULT_SEGMENT);
     int flags = stage << 2;
     if (!output.isEmpty()) {
       return accepted(flags | CONTINUE, text, Optional.empty());

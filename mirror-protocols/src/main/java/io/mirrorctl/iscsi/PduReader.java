@@ -26,7 +26,7 @@ final class PduReader {
 
   private boolean headerDigest;
   private boolean dataDigest;
-  private int maxSegmentBytes = OperationalKeys.DEFAULT_SEGMENT;
+  private int maxSegmentBytes = IscsiOperationalParameters.DEFAULT_SEGMENT;
 
   /** The additional header segments of the current PDU. */
   private byte[] extra = {};

@@ -92,8 +92,8 @@ final class TextRequestHandler {
   private void take(String key, String value) throws TextInput.Malformed {
     switch (key) {
       case "SendTargets" -> sendTargets(value);
-      case OperationalKeys.SEGMENT -> segmentToInitiator = OperationalKeys.segment(value);
-      default -> output.put(key, OperationalKeys.early(key, value));
+      case IscsiOperationalParameters.SEGMENT -> segmentToInitiator = IscsiOperationalParameters.segment(value);
+      default -> output.put(key, IscsiOperationalParameters.early(key, value));
     }
   }
 
@@ -104,7 +104,7 @@ final class TextRequestHandler {
   private void sendTargets(String which) {
     boolean all = which.equals("All");
     if (all && !agreed.isDiscovery()) {
-      output.put("SendTargets", OperationalKeys.REJECT);
+      output.put("SendTargets", IscsiOperationalParameters.REJECT);
       return;
     }
     String name = which.isEmpty() ? agreed.target().orElse("") : Ascii.toLowerCase(which);

@@ -98,7 +98,7 @@ public final class MultiConnectionReader
   private final Ticker ticker;
   private final ConnectionThreadPool<Batch> pool;
   private final int threshold;
-  private final IoBatchCache batches = new IoBatchCache();
+  private final ReusableIoBatchPool batches = new ReusableIoBatchPool();
 
   /**
    * A submitted batch that still has undelivered I/O completions. The next thread that reads requests delivers the batch's remaining completions. If no other thread takes over reading, the thread that set this field delivers the completions itself.

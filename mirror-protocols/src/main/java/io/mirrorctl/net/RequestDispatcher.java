@@ -149,7 +149,7 @@ public final class RequestDispatcher<Q, R>
   private final ConnectionThreadPool<Work<Q>> pool;
   private final Env env;
 
-  private final IoBatchCache batches = new IoBatchCache();
+  private final ReusableIoBatchPool batches = new ReusableIoBatchPool();
 
   /**
    * The registration with the shared reader, or null if the shared reader cannot serve this

@@ -120,7 +120,7 @@ class LoginFuzzTest {
   /** Each request consists of its flags and text. The tag is the one that the target assigned. */
   static void textRequests(byte[] input) {
     LoginParameters agreed =
-        new OperationalKeys().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
+        new IscsiOperationalParameters().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);
     var session = new TextRequestHandler(TARGETS, agreed, reached);
     int tag = Pdu.NO_TAG;

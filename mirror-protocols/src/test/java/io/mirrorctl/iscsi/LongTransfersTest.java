@@ -94,7 +94,7 @@ class LongTransfersTest {
     assertThat(ready.opcode()).isEqualTo(Pdu.READY);
     int from = ready.u32(40);
     int end = from + ready.u32(44);
-    int longest = OperationalKeys.OUR_SEGMENT;
+    int longest = IscsiOperationalParameters.OUR_SEGMENT;
     byte[] data = new byte[longest];
     Arrays.fill(data, (byte) value);
     for (int number = 0, at = from; at < end; number++, at += longest) {

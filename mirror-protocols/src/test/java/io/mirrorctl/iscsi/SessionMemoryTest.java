@@ -171,7 +171,7 @@ class SessionMemoryTest {
       throws Exception {
     int from = ready.u32(40);
     int end = from + ready.u32(44);
-    int longest = OperationalKeys.OUR_SEGMENT;
+    int longest = IscsiOperationalParameters.OUR_SEGMENT;
     for (int number = 0, at = from; at < end; number++, at += longest) {
       int next = Math.min(end, at + longest);
       byte[] part = Arrays.copyOfRange(data, command + at, command + next);

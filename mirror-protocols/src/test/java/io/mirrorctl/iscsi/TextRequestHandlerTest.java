@@ -40,7 +40,7 @@ class TextRequestHandlerTest {
 
   private TextRequestHandler session(Optional<String> target, String reached) {
     LoginParameters agreed =
-        new OperationalKeys()
+        new IscsiOperationalParameters()
             .agreed(
                 new InitiatorPort(HOST, 1),
                 1,

@@ -16,7 +16,7 @@ public enum ReportFormat {
     return switch (this) {
       case TEXT -> TextRenderer.render(reports, false);
       case JSON -> JsonRenderer.render(reports);
-      case EXPORT -> ExportRenderer.render(reports);
+      case EXPORT -> KeyValueOutputRenderer.render(reports);
     };
   }
 }

@@ -10,7 +10,7 @@ import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -48,7 +48,7 @@ public final class ArrayNote {
   private final UUID uuid;
   private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
-  private final MetadataAreas areas;
+  private final MetadataAreaLocator areas;
   private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
@@ -66,7 +66,7 @@ public final class ArrayNote {
       UUID uuid,
       MemberSetManager members,
       MemberWriteDispatcher writes,
-      MetadataAreas areas,
+      MetadataAreaLocator areas,
       DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env) {

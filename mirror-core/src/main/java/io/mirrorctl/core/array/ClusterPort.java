@@ -453,6 +453,6 @@ public interface ClusterPort {
 
   /** Returns the port for an array that is not shared with other nodes. */
   static ClusterPort singleNode() {
-    return new StandaloneClusterPort();
+    return new SingleNodeCoordinator();
   }
 }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.internal.management.DiskBeingAdded;
 import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
-import io.mirrorctl.core.array.internal.management.ReAddGuard;
+import io.mirrorctl.core.array.internal.management.ReAddPreconditionCheck;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
@@ -350,10 +350,10 @@ public final class Members {
    * this method refuses that disk and does not write to it.
    */
   public void reAdd(String disk) throws IOException {
-    reAdd(disk, ReAddGuard.NONE);
+    reAdd(disk, ReAddPreconditionCheck.NONE);
   }
 
-  void reAdd(String disk, ReAddGuard guard) throws IOException {
+  void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException {
     commands.run(() -> {
       access.checkWritable();
       MirrorLeg leg = findFaulty(disk);
@@ -377,10 +377,10 @@ public final class Members {
    * @param patience consulted when a node that uses the array cannot find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
-    reAdd(device, patience, ReAddGuard.NONE);
+    reAdd(device, patience, ReAddPreconditionCheck.NONE);
   }
 
-  void reAdd(BlockDevice device, SearchTime patience, ReAddGuard guard) throws IOException {
+  void reAdd(BlockDevice device, SearchTime patience, ReAddPreconditionCheck guard) throws IOException {
     BlockDevice disk = watch.guard(device);
     retryUntilFound(
         patience,
@@ -684,12 +684,12 @@ public final class Members {
   ReAddCommands reAddCommands() {
     return new ReAddCommands() {
       @Override
-      public void reAdd(String disk, ReAddGuard guard) throws IOException {
+      public void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException {
         Members.this.reAdd(disk, guard);
       }
 
       @Override
-      public void reAdd(BlockDevice device, SearchTime timeout, ReAddGuard guard)
+      public void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard)
           throws IOException {
         Members.this.reAdd(device, timeout, guard);
       }

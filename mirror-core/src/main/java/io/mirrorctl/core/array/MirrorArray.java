@@ -10,8 +10,8 @@ import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
-import io.mirrorctl.core.array.internal.integrity.ChecksumComponentsFactory;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystemFactory;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumResyncIoGuard;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
@@ -63,10 +63,10 @@ import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
 import io.mirrorctl.core.array.internal.metadata.MemberVerifier;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
-import io.mirrorctl.core.array.internal.sync.RangeCopy;
+import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -173,7 +173,7 @@ public final class MirrorArray implements Closeable {
     boolean isAlone = !isShared && !options.readOnly();
     var proof = new MemberVerifier(members, bitmap, cluster.slot(), isShared, isAlone);
     this.expected = new DiskIdentityMonitor(members, proof, isShared, events, env.ticker());
-    var areas = new MetadataAreas(kind, bitmap);
+    var areas = new MetadataAreaLocator(kind, bitmap);
     var superblocks = new SuperblockWriter(kind, sectorSize, env);
     superblocks.checksumsPending(assembly.expectsChecksums());
     superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
@@ -221,7 +221,7 @@ public final class MirrorArray implements Closeable {
             cluster,
             env,
             new DamageRecordStorage(uuid, members, gate, writes, expected, areas::damageArea),
-            new ChecksumComponentsFactory(
+            new ChecksumSubsystemFactory(
                 access, uuid, members, gate, writes, bitmap, storage, expected, cluster, env,
                 images));
     var verifier = new ChecksumIoInterceptor(ranges, cluster, checksums);
@@ -246,7 +246,7 @@ public final class MirrorArray implements Closeable {
             bitmap,
             storage,
             cluster,
-            new RangeCopy(
+            new ResyncRangeCopier(
                 policy, unit, members, gate, ranges, writes, areas, cluster, env, repair,
                 checksums),
             checksums);
@@ -393,7 +393,7 @@ public final class MirrorArray implements Closeable {
 
     // The callbacks from lower layers to higher ones.
     suspended.onChange(checksums.damage()::windowsChanged);
-    repair.verifyBy(() -> checksums.kept().map(ChecksumComponents::verifier));
+    repair.verifyBy(() -> checksums.kept().map(ChecksumSubsystem::verifier));
     storage.beforeFlush(checksums::writeMarks);
     expected.whenLost(use::changedByOtherOwner, use::overruled);
     events.listen(note::happened);
@@ -402,7 +402,7 @@ public final class MirrorArray implements Closeable {
 
   /** Builds the data path and connects its verification interfaces to the checksums. */
   private ArrayIoPath verifiedData(ReadRepair repair, ChecksumIoInterceptor verifier) {
-    Supplier<Optional<ChecksumComponents>> unshared =
+    Supplier<Optional<ChecksumSubsystem>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
     var guard =
         new ChecksumResyncIoGuard(

@@ -2,7 +2,7 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumComponents;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
@@ -177,7 +177,7 @@ public final class Scrubbing {
   public List<Mismatch> fill(SectorRange range) throws IOException {
     try (var _ = ranges.acquire(range)) {
       List<Mismatch> mismatches = List.of();
-      ChecksumComponents kept = checksums.kept().orElse(null);
+      ChecksumSubsystem kept = checksums.kept().orElse(null);
       if (kept != null) {
         try {
           mismatches = checkParts(range, new Correction.Mend());
@@ -220,7 +220,7 @@ public final class Scrubbing {
   }
 
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     BlockChecksums expected = kept == null ? BlockChecksums.EMPTY : kept.lookup().expected(range);
     try (MemberRangeBuffers copies = reader.read(range, !expected.contradictsZeroes())) {
       BlockChecksums common = kept == null ? BlockChecksums.EMPTY : copies.common();

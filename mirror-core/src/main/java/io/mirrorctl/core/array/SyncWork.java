@@ -8,8 +8,8 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
-import io.mirrorctl.core.array.internal.sync.RangeCopy;
-import io.mirrorctl.core.array.internal.sync.SyncPass;
+import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
+import io.mirrorctl.core.array.internal.sync.FullResyncPass;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import java.io.IOException;
 import java.util.List;
@@ -36,7 +36,7 @@ public final class SyncWork {
   private final MaxMemberSectorSize unit;
   private final ResyncThreadCoordinator syncGate;
   private final MemberWriteDispatcher writes;
-  private final RangeCopy copy;
+  private final ResyncRangeCopier copy;
   private final BitmapSlotStorage storage;
   private final ArrayChecksums checksums;
   private final WriteIntentBitmap bitmap;
@@ -50,7 +50,7 @@ public final class SyncWork {
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
       ClusterPort cluster,
-      RangeCopy copy,
+      ResyncRangeCopier copy,
       ArrayChecksums checksums) {
     this.unit = unit;
     this.syncGate = syncGate;
@@ -81,13 +81,13 @@ public final class SyncWork {
 
   /**
    * Starts a pass over the array in its current state. Returns empty if there is nothing to do, or
-   * if a pass cannot start now. The caller must end the pass with {@code SyncPass.finish} or {@code
-   * SyncPass.abort}.
+   * if a pass cannot start now. The caller must end the pass with {@code FullResyncPass.finish} or {@code
+   * FullResyncPass.abort}.
    *
    * @throws IOException if the loss of a member cannot be recorded; nothing is copied until it has
    *     been recorded
    */
-  public Optional<SyncPass> begin() throws IOException {
+  public Optional<FullResyncPass> begin() throws IOException {
     members.awaitSettled();
     long losses = members.losses();
     long deaths = cluster.deaths();
@@ -105,7 +105,7 @@ public final class SyncWork {
       }
       begun = true;
       return Optional.of(
-          new SyncPass(
+          new FullResyncPass(
               unit, members, syncGate, writes, bitmap, cluster, copy, checksums, set, losses,
               deaths));
     } finally {

@@ -23,7 +23,7 @@
  *       its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus} describes
  *       the file, {@code TruncationDetector} detects truncation, and {@code FileSpace} describes
  *       the file's space. {@code DevicePathVerifier} checks that the path still leads to the file,
- *       and {@code PathMonitor} holds the result.
+ *       and {@code DiskPathCheckCache} holds the result.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceUserFinder} and {@code FileLockHolderFinder} identify the other users.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code

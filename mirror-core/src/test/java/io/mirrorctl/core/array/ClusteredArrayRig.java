@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.array.internal.sync.SyncPass;
+import io.mirrorctl.core.array.internal.sync.FullResyncPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -212,12 +212,12 @@ public final class ClusteredArrayRig {
   }
 
   /** Starts a copy pass if there is anything to copy. */
-  public static Optional<SyncPass> begin(TestNode node) throws IOException {
+  public static Optional<FullResyncPass> begin(TestNode node) throws IOException {
     return node.array().sync().begin();
   }
 
   /** Completes a copy pass while other nodes write elsewhere. */
-  public static void copyAll(TestNode node, SyncPass pass)
+  public static void copyAll(TestNode node, FullResyncPass pass)
       throws IOException, InterruptedException {
     try (ClusterPort.Permit permit = node.beginResync()) {
       Optional<SectorRange> next = pass.next(0);

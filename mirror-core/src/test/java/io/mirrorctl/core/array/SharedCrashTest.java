@@ -18,7 +18,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.array.internal.sync.SyncPass;
+import io.mirrorctl.core.array.internal.sync.FullResyncPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -219,7 +219,7 @@ class SharedCrashTest {
       one.fail(1);
       one.write(0, 1, CHUNK);
       one.reAdd(1);
-      SyncPass pass = begin(one).orElseThrow();
+      FullResyncPass pass = begin(one).orElseThrow();
       copyAll(one, pass);
       long offset = 40L * CHUNK;
       dieInMidWrite(three, disks, 1, offset, 3);
@@ -227,7 +227,7 @@ class SharedCrashTest {
       assertThat(two.array().status().neededChunks()).isEqualTo(1);
       assertThat(pass.finish()).isFalse();
       assertThat(one.state(1)).isInstanceOf(MemberState.Recovering.class);
-      SyncPass again = begin(one).orElseThrow();
+      FullResyncPass again = begin(one).orElseThrow();
       copyAll(one, again);
       assertThat(again.finish()).isTrue();
       assertThat(two.state(1)).isInstanceOf(MemberState.InSync.class);
@@ -246,8 +246,8 @@ class SharedCrashTest {
       dead.die("killed");
       cluster.notice(dead);
 
-      Optional<SyncPass> pass = begin(one);
-      pass.ifPresent(SyncPass::abort);
+      Optional<FullResyncPass> pass = begin(one);
+      pass.ifPresent(FullResyncPass::abort);
       cluster.bury(dead);
 
       assertThat(pass).as("the rebuild").isEmpty();

@@ -133,7 +133,7 @@ class DevicePathVerifierTest {
   @Test
   void aMonitorReportsALastingFaultOnceAndClearsIt() throws IOException {
     try (FileDevice disk = open(file)) {
-      var monitor = new PathMonitor(disk);
+      var monitor = new DiskPathCheckCache(disk);
       Path moved = Files.move(file, directory.resolve("b"));
       assertThat(List.of(monitor.poll(), monitor.poll(), monitor.poll()))
           .containsExactly(false, true, false);

@@ -65,7 +65,7 @@ public final class ClusterArray implements Mirror {
       ArrayChangeClusterLock token,
       MemberChangeCoordinator changes,
       DiskPathFailureDiagnoser looks,
-      ResyncPermits turns,
+      ClusterResyncPermitIssuer turns,
       DeadNodeTakeover takeover,
       ArrayMessageHandler inbox,
       NewDiskFencingGuard incoming,
@@ -89,7 +89,7 @@ public final class ClusterArray implements Mirror {
    */
   private final CompletableFuture<Outlook> out = new CompletableFuture<>();
 
-  private final CompletableFuture<PathLossReason> lost = new CompletableFuture<>();
+  private final CompletableFuture<DiskPathLossReason> lost = new CompletableFuture<>();
 
   /**
    * Creates the array from its components.
@@ -158,8 +158,8 @@ public final class ClusterArray implements Mirror {
    * Returns the node that is currently copying between the members or comparing them, according to
    * ZooKeeper.
    */
-  public CompletableFuture<Optional<ResyncOwner>> copier() {
-    return lockspace().table(ResyncPermits.RESOURCE).thenApply(ResyncOwner::in);
+  public CompletableFuture<Optional<ResyncLockHolder>> copier() {
+    return lockspace().table(ClusterResyncPermitIssuer.RESOURCE).thenApply(ResyncLockHolder::in);
   }
 
   /**
@@ -248,7 +248,7 @@ public final class ClusterArray implements Mirror {
   /**
    * Returns a future that completes if this node abandons the array after losing its path to a member. The node abandons the array only if other nodes can still reach the member. After the future completes, requests fail, but the caller must still call {@link #stop stop}.
    */
-  public CompletableFuture<PathLossReason> lost() {
+  public CompletableFuture<DiskPathLossReason> lost() {
     return lost.copy();
   }
 
@@ -406,8 +406,8 @@ public final class ClusterArray implements Mirror {
                     .filter(member -> member.devNumber() == number)
                     .map(ArrayStatus.MemberStatus::disk)
                     .findFirst());
-    PathLossReason why =
-        new PathLossReason(
+    DiskPathLossReason why =
+        new DiskPathLossReason(
             disk, loss.reachedBy().map(this::nodeOf).orElse(OptionalInt.empty()), loss.cause());
     String text = why.text(Integer::toString);
     LOG.log(

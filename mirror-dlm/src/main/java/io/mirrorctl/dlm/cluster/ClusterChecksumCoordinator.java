@@ -71,7 +71,7 @@ final class ClusterChecksumCoordinator {
    * being changed.
    */
   static Optional<String> setting(boolean enabled) {
-    return DlmClusterPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
+    return DlmClusterCoordinator.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
   }
 
   /**
@@ -192,7 +192,7 @@ final class ClusterChecksumCoordinator {
       changing = isChanging;
 
       Optional<String> text =
-          changing ? DlmClusterPort.text(RedoUse.CHANGING) : setting(array.checksums().isEnabled());
+          changing ? DlmClusterCoordinator.text(RedoUse.CHANGING) : setting(array.checksums().isEnabled());
       if (!Await.done(lockspace.redefine(SETTING, text), "updating the checksum setting")) {
         throw new IOException("this node has left the array");
       }

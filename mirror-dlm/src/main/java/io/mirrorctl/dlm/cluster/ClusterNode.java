@@ -355,7 +355,7 @@ public final class ClusterNode implements AutoCloseable {
       DiskFinder finder,
       Start start)
       throws IOException {
-    var lease = new ArrayLease(gate, self.late());
+    var lease = new ArrayIoLease(gate, self.late());
     return new ClusteredArrayJoiner(this, name, devices, lease, options, coherence, finder, start)
         .run();
   }

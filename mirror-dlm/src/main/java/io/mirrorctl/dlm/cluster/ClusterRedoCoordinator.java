@@ -18,7 +18,7 @@ record ClusterRedoCoordinator(
    */
   void change(RedoUse use) throws IOException {
     if (!Await.done(
-        lockspace.agree(DlmClusterPort.REDO, DlmClusterPort.text(use)),
+        lockspace.agree(DlmClusterCoordinator.REDO, DlmClusterCoordinator.text(use)),
         "checking which nodes have the array in use")) {
       throw ArrayException.failed(
           "the redo area for atomic writes can be created or released only while no"

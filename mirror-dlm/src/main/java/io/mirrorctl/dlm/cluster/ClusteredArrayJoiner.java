@@ -79,7 +79,7 @@ final class ClusteredArrayJoiner {
    */
   private final List<LeasedDevice> probeDevices;
 
-  private final ArrayLease lease;
+  private final ArrayIoLease lease;
   private final ArrayOptions options;
   private final WriteCoherenceMode coherence;
   private final ClusterNode.Start start;
@@ -103,7 +103,7 @@ final class ClusteredArrayJoiner {
       ClusterNode node,
       String name,
       List<? extends BlockDevice> devices,
-      ArrayLease lease,
+      ArrayIoLease lease,
       ArrayOptions options,
       WriteCoherenceMode coherence,
       DiskFinder finder,
@@ -228,8 +228,8 @@ final class ClusteredArrayJoiner {
       // Nodes without reservations could not write.
       parameters.put("--fence reservations", "in use");
     }
-    DlmClusterPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
-        .ifPresent(text -> parameters.put(DlmClusterPort.REDO, text));
+    DlmClusterCoordinator.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
+        .ifPresent(text -> parameters.put(DlmClusterCoordinator.REDO, text));
     boolean checksums = identity.keepsChecksums();
     for (int attempt = 1; channel == null; attempt++) {
       parameters.remove(ClusterChecksumCoordinator.SETTING);
@@ -336,7 +336,7 @@ final class ClusteredArrayJoiner {
     var changes =
         new MemberChangeCoordinator(token, inbox, paths, registry, node.env(), node::halt);
     var looks = new DiskPathFailureDiagnoser(slots, token, inbox, paths, node.env());
-    var turns = new ResyncPermits(lockspace, slots, channel.channel());
+    var turns = new ClusterResyncPermitIssuer(lockspace, slots, channel.channel());
     var fence =
         new DiskServerNodeFencer(
             devices, node.membership(), node.settings().maxNodes(), node.env().io());
@@ -345,7 +345,7 @@ final class ClusteredArrayJoiner {
     var takeover =
         new DeadNodeTakeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
     var port =
-        new DlmClusterPort(
+        new DlmClusterCoordinator(
             lockspace,
             slots,
             token,
@@ -424,7 +424,7 @@ final class ClusteredArrayJoiner {
    * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have completed writes after its lease expired. Writes that completed after the lease expired may have overwritten newer bitmap slots and superblocks. The other nodes still have the correct metadata in memory.
    */
   private void repairMetadata(
-      DlmClusterPort port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)
+      DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)
       throws IOException {
     boolean metadata = port.late().filter(PostLeaseWriteImpact::metadata).isPresent();
     Optional<Integer> first = seen.active().stream().findFirst();

@@ -12,9 +12,9 @@ import java.util.stream.Stream;
 /** Reads the {@link LockTable} of a lockspace, one resource at a time. */
 final class LockTableReader {
   private final Store store;
-  private final LockspaceZnodes paths;
+  private final LockspaceZnodePaths paths;
 
-  LockTableReader(Store store, LockspaceZnodes paths) {
+  LockTableReader(Store store, LockspaceZnodePaths paths) {
     this.store = store;
     this.paths = paths;
   }

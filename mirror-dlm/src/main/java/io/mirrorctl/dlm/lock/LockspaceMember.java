@@ -32,7 +32,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   private final Node node;
-  private final LockspaceZnodes paths;
+  private final LockspaceZnodePaths paths;
   private final LockspaceListener listener;
   private final LockspaceViewTracker follower;
   private final LockRecordCleaner sweep;
@@ -51,7 +51,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   LockspaceMember(Node node, String name, LockspaceSettings settings, LockspaceListener listener) {
     super(node.loop());
     this.node = node;
-    this.paths = new LockspaceZnodes(name);
+    this.paths = new LockspaceZnodePaths(name);
     this.listener = listener;
     this.owner = new LockOwner(0, node.standing().incarnation());
     this.follower = new LockspaceViewTracker(this, listener, settings);
@@ -62,7 +62,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
     onLoop(() -> {
       node.store().onSession(event -> guarded(() -> session(event)));
       follower.start();
-      new LockspaceJoin(this, follower, settings, listener.takesOver()).start();
+      new LockspaceJoinProcedure(this, follower, settings, listener.takesOver()).start();
     });
     return joining;
   }
@@ -100,7 +100,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   private HeldLock open(String resource, Optional<BlockingCallback> blocking) {
-    LockspaceZnodes.check(resource);
+    LockspaceZnodePaths.check(resource);
     HeldLock lock = new HeldLock(this, resource, blocking);
     synchronized (locks) {
       if (locks.putIfAbsent(resource, lock) != null) {
@@ -175,7 +175,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
 
   @Override
   public CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed) {
-    zeroed.forEach(LockspaceZnodes::check);
+    zeroed.forEach(LockspaceZnodePaths::check);
     Preconditions.checkArgument(
         zeroed.size() <= LockOperationBatch.MAX_RECORDS_PER_COMMIT,
         "at most %s value blocks fit into one commit, not %s",
@@ -325,7 +325,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
     return node.standing();
   }
 
-  LockspaceZnodes paths() {
+  LockspaceZnodePaths paths() {
     return paths;
   }
 

@@ -24,7 +24,7 @@ public final class SlotOccupancyReader {
    */
   public static CompletableFuture<Map<Integer, Set<String>>> read(Store store) {
     return store
-        .children(LockspaceZnodes.ALL)
+        .children(LockspaceZnodePaths.ALL)
         .thenCompose(names -> {
           var tenures = new TreeMap<Integer, Set<String>>();
           List<CompletableFuture<?>> reads = new ArrayList<>();
@@ -59,7 +59,7 @@ public final class SlotOccupancyReader {
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
     return CachedStoreEntry.once(
-            store, new LockspaceZnodes(name).view(), LockspaceViewCodec::decode)
+            store, new LockspaceZnodePaths(name).view(), LockspaceViewCodec::decode)
         .thenApply(view -> view.map(LockspaceMembershipRecord::slots).orElse(List.of()));
   }
 }

@@ -352,7 +352,7 @@ final class ClusterJoinProcedure {
     if (!link.fencing().isKnown()) {
       return new Attempt<>(now, new Step.Wait("the cluster's fencing setting"));
     }
-    PeerLiveness peers = link.peers();
+    PeerLivenessTracker peers = link.peers();
     Set<Incarnation> sure = link.deaths().advanceAndGetDead(now);
     ClusterView marked = link.deaths().marked(now);
     if (!marked.equals(now)) {

@@ -328,7 +328,7 @@ final class ClusterMember {
             return;
           }
           Optional<String> poison =
-              entry.flatMap(e -> PeerLiveness.poison(MembershipZnodes.node(self), e));
+              entry.flatMap(e -> PeerLivenessTracker.poison(MembershipZnodes.node(self), e));
           if (poison.isPresent()) {
             ejected(poison.get());
           } else if (phase == Phase.JOINING) {

@@ -64,7 +64,7 @@ public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<S
         .read(path)
         .thenApply(entry ->
             entry
-                .flatMap(e -> PeerLiveness.record(path, e))
+                .flatMap(e -> PeerLivenessTracker.record(path, e))
                 .filter(MemberRecord::knowsCut)
                 .isPresent());
   }

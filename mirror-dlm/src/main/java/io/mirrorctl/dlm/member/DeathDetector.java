@@ -113,7 +113,7 @@ final class DeathDetector {
   }
 
   private final Store store;
-  private final PeerLiveness peers;
+  private final PeerLivenessTracker peers;
   private final FencingPolicy fencing;
   private final PastIncarnationIoTracker past;
   private final int node;
@@ -139,7 +139,7 @@ final class DeathDetector {
    */
   DeathDetector(
       Store store,
-      PeerLiveness peers,
+      PeerLivenessTracker peers,
       FencingPolicy fencing,
       MemberPorts ports,
       FailStopEventLoop loop,

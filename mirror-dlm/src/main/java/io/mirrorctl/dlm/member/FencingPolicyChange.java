@@ -73,7 +73,7 @@ record FencingPolicyChange(ClusterMember member, boolean required) {
    * Refuses the policy change if any node has, or may have, a fence agent. The refusal is returned as the result. Fencing stays required as long as any member has a fence agent.
    */
   private Optional<ServiceResult> agents(ClusterView now) {
-    PeerLiveness peers = member.link().peers();
+    PeerLivenessTracker peers = member.link().peers();
     if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
       return Optional.of(
           new ServiceResult.Transient("it is not known yet whether any node has a fence agent"));

@@ -348,7 +348,7 @@ final class MembershipOperations {
     if (member.self().equals(Optional.of(id))) {
       return member.lease().isValid();
     }
-    PeerLiveness peers = member.link().peers();
+    PeerLivenessTracker peers = member.link().peers();
     return !peers.isUnableToRenew(id)
         && peers.sinceRenewal(id).compareTo(Duration.ofMillis(found.get().timeoutMillis())) < 0;
   }

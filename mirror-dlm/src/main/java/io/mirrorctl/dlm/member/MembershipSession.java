@@ -36,7 +36,7 @@ final class MembershipSession {
   private final FailStopEventLoop loop;
   private final Events events;
   private final ClusterViewStore view;
-  private final PeerLiveness peers;
+  private final PeerLivenessTracker peers;
   private final FencingPolicy fencing;
   private final DeathDetector deaths;
   private boolean closed;
@@ -51,7 +51,7 @@ final class MembershipSession {
     this.store = store;
     this.loop = loop;
     this.events = events;
-    peers = new PeerLiveness(store, loop, ports.env().ticker(), this::peersChanged);
+    peers = new PeerLivenessTracker(store, loop, ports.env().ticker(), this::peersChanged);
     fencing = new FencingPolicy(store, loop, this::peersChanged, this::broken);
     deaths = new DeathDetector(store, peers, fencing, ports, loop, settings, this::peersChanged);
     view = new ClusterViewStore(store, loop, this::viewChanged, this::broken);
@@ -66,7 +66,7 @@ final class MembershipSession {
     return view;
   }
 
-  PeerLiveness peers() {
+  PeerLivenessTracker peers() {
     return peers;
   }
 

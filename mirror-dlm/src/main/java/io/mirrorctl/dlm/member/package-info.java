@@ -8,7 +8,7 @@
  *   <li>{@code ClusterView} is the agreed list of nodes. {@code ClusterViewTransitionRules}
  *       computes changes to the view, and {@code MembershipProtocolParticipant} reacts to those
  *       changes.
- *   <li>{@code PeerLiveness} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
+ *   <li>{@code PeerLivenessTracker} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
  *       and {@code TimeLimitedArbiterClient} decide which nodes are dead.
  *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
  *       a node.

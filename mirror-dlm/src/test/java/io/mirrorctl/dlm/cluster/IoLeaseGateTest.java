@@ -155,7 +155,7 @@ class IoLeaseGateTest {
       begun.complete(null);
       answers.join();
     });
-    try (var device = new LeasedDevice(disk, new ArrayLease(gate, new PostLeaseWriteRegistry()))) {
+    try (var device = new LeasedDevice(disk, new ArrayIoLease(gate, new PostLeaseWriteRegistry()))) {
       var write =
           CompletableFuture.runAsync(() -> {
             try {

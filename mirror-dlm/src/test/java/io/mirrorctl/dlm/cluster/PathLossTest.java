@@ -32,7 +32,7 @@ import org.junit.jupiter.api.io.TempDir;
 class PathLossTest {
   @TempDir private Path directory;
 
-  private static PathLossReason awaitLost(ClusterRig.Node node) throws Exception {
+  private static DiskPathLossReason awaitLost(ClusterRig.Node node) throws Exception {
     return node.array().lost().get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
   }
 
@@ -49,7 +49,7 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(CHUNK, 2, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
 
-      PathLossReason why = awaitLost(second);
+      DiskPathLossReason why = awaitLost(second);
       assertThat(why.disk()).contains(second.status().members().get(1).disk());
       assertThat(why.reachedBy()).isEqualTo(OptionalInt.of(1));
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
@@ -234,7 +234,7 @@ class PathLossTest {
       second.write(0, 2, 4096);
       second.member(2).fail(); // The node has not noticed yet.
       first.array().array().members().fail(first.status().members().get(1).disk());
-      PathLossReason why = awaitLost(second);
+      DiskPathLossReason why = awaitLost(second);
       assertThat(why.text(Integer::toString)).contains("member2");
       first.awaitFree(1);
       first.write(CHUNK, 1, 4096);

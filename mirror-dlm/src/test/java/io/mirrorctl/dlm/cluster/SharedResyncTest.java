@@ -81,21 +81,21 @@ class SharedResyncTest {
       await().atMost(PATIENCE).until(() -> copier(first).isEmpty());
       try (ClusterPort.Permit _ = second.array().port().beginResync()) {
         assertThat(copier(first))
-            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.COPY));
+            .contains(new ResyncLockHolder(second.array().slot(), ResyncLockHolder.Work.COPY));
       }
       try (ClusterPort.Permit _ = second.array().port().beginCheck()) {
         assertThat(copier(first))
-            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.CHECK));
+            .contains(new ResyncLockHolder(second.array().slot(), ResyncLockHolder.Work.CHECK));
       }
       try (ClusterPort.Permit _ = second.array().port().beginFill()) {
         assertThat(copier(first))
-            .contains(new ResyncOwner(second.array().slot(), ResyncOwner.Work.FILL));
+            .contains(new ResyncLockHolder(second.array().slot(), ResyncLockHolder.Work.FILL));
       }
       assertThat(copier(first)).isEmpty();
     }
   }
 
-  private static Optional<ResyncOwner> copier(ClusterRig.Node node) throws Exception {
+  private static Optional<ResyncLockHolder> copier(ClusterRig.Node node) throws Exception {
     return node.array().copier().get(TestTimeout.SECONDS, TimeUnit.SECONDS);
   }
 

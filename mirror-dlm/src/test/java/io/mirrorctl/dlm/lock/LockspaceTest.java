@@ -174,7 +174,7 @@ class LockspaceTest {
     assertThat(rig.await(a.join(new LockspaceSettings(1, Map.of()))))
         .isInstanceOfSatisfying(
             JoinOutcome.Joined.class, joined -> a.lockspace = joined.lockspace());
-    String view = new LockspaceZnodes("space").view();
+    String view = new LockspaceZnodePaths("space").view();
     Optional<StoreEntry> before = rig.servers.peek(view);
     rig.await(a.lockspace.leave(Lockspace.Leaving.CLEAN));
     rig.storeWrapper =

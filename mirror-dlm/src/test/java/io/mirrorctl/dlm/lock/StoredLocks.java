@@ -8,6 +8,6 @@ public final class StoredLocks {
   private StoredLocks() {}
 
   public static List<LockTable.Resource> read(Store store) {
-    return new LockTableReader(store, new LockspaceZnodes("locks")).read().join().resources();
+    return new LockTableReader(store, new LockspaceZnodePaths("locks")).read().join().resources();
   }
 }

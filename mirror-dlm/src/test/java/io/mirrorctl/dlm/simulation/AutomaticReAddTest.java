@@ -10,7 +10,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -43,7 +43,7 @@ class AutomaticReAddTest {
           SimulationProfile.find("unattended").orElseThrow(),
           simulation,
           SimulationEventTrace.hashOnly(simulation));
-  private SharedDisk disk;
+  private SimulatedSharedDisk disk;
   private SimulatedHost first;
   private SimulatedHost last;
 
@@ -60,7 +60,7 @@ class AutomaticReAddTest {
         Comparator.comparingInt(host -> host.array().orElseThrow().slot());
     first = Collections.min(world.hosts(), bySlot); // This node performs the re-add.
     last = Collections.max(world.hosts(), bySlot);
-    for (SharedDisk extra : world.disks().subList(2, world.disks().size())) {
+    for (SimulatedSharedDisk extra : world.disks().subList(2, world.disks().size())) {
       run(
           first,
           array -> {
@@ -272,7 +272,7 @@ class AutomaticReAddTest {
   @Test
   void readErrorsOfTheInSyncDiskProtectTheOldCopy() {
     unplug();
-    SharedDisk source = world.disks().get(1);
+    SimulatedSharedDisk source = world.disks().get(1);
     source.fail(SimFault.reads(SectorRange.ofLength(DATA.start(), 1), IoFailure.MEDIUM));
     run(
         last,

@@ -35,7 +35,7 @@ class DegradedStartTest {
   private SimulatedHost first;
   private SimulatedHost second;
   private SimulatedHost third;
-  private SharedDisk disk;
+  private SimulatedSharedDisk disk;
   private UUID array;
 
   @BeforeEach

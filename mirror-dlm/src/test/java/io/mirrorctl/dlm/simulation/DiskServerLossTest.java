@@ -29,8 +29,8 @@ class DiskServerLossTest {
           simulation,
           SimulationEventTrace.hashOnly(simulation));
   private final SimulatedDiskServers servers = new SimulatedDiskServers(world);
-  private SharedDisk disk;
-  private List<SharedDisk> otherDisks;
+  private SimulatedSharedDisk disk;
+  private List<SimulatedSharedDisk> otherDisks;
 
   @BeforeEach
   void begin() throws IOException {
@@ -51,18 +51,18 @@ class DiskServerLossTest {
         .isTrue();
   }
 
-  private boolean isInSync(SharedDisk member) {
+  private boolean isInSync(SimulatedSharedDisk member) {
     return world.bitmaps().isInSync(member);
   }
 
-  private void awaitVote(List<SharedDisk> disks, Vote vote, Duration limit) {
+  private void awaitVote(List<SimulatedSharedDisk> disks, Vote vote, Duration limit) {
     long end = simulation.nanos() + limit.toNanos();
     while (!servers.announce(disks).equals(Set.of(vote))) {
       assertThat(simulation.nanos()).as("all nodes vote %s in time", vote).isLessThan(end);
     }
   }
 
-  private void shutDown(List<SharedDisk> disks) {
+  private void shutDown(List<SimulatedSharedDisk> disks) {
     awaitVote(disks, Vote.PROCEED, Timeouts.DISK_RELEASE);
     disks.forEach(member -> servers.disconnect(world.hosts(), member));
   }

@@ -36,15 +36,15 @@ class HungDiskSimulationTest {
   }
 
   /** Makes a disk hang while all of the given nodes are using it. */
-  private SharedDisk hang(List<SimulatedHost> users) {
+  private SimulatedSharedDisk hang(List<SimulatedHost> users) {
     await(() -> serve(users));
-    SharedDisk disk = world.disks().getFirst();
+    SimulatedSharedDisk disk = world.disks().getFirst();
     disk.hang();
     return disk;
   }
 
   /** Verifies that the nodes keep running without the disk, and that none has left the array. */
-  private void assertContinueWithout(SharedDisk disk, List<SimulatedHost> hosts) {
+  private void assertContinueWithout(SimulatedSharedDisk disk, List<SimulatedHost> hosts) {
     List<ClusterArray> arrays = hosts.stream().map(host -> host.array().orElseThrow()).toList();
     await(() -> !world.bitmaps().isInSync(disk));
     hosts.forEach(SimulatedHost::beginToServe);
@@ -62,7 +62,7 @@ class HungDiskSimulationTest {
   @Test
   void theNodesContinueEvenIfOneDiesMeanwhile() throws IOException {
     world.begin();
-    SharedDisk disk = hang(world.hosts());
+    SimulatedSharedDisk disk = hang(world.hosts());
     simulation.run(Duration.ofSeconds(5));
     world.hosts().getLast().crash();
     assertContinueWithout(disk, world.hosts().subList(0, 2));
@@ -74,7 +74,7 @@ class HungDiskSimulationTest {
     List<SimulatedHost> first = world.hosts().subList(0, 2);
     SimulatedHost last = world.hosts().getLast();
     last.crash();
-    SharedDisk disk = hang(first);
+    SimulatedSharedDisk disk = hang(first);
     simulation.run(Duration.ofSeconds(5));
     last.restart();
     assertContinueWithout(disk, first);
@@ -88,7 +88,7 @@ class HungDiskSimulationTest {
     List<SimulatedHost> first = world.hosts().subList(0, 2);
     SimulatedHost last = world.hosts().getLast();
     last.crash();
-    SharedDisk disk = hang(first);
+    SimulatedSharedDisk disk = hang(first);
     assertContinueWithout(disk, first);
     last.restart();
     await(() -> last.life().isPresent());
@@ -106,7 +106,7 @@ class HungDiskSimulationTest {
   void allNodesContinueWithoutTheDiskEvenIfItHangsForOnlyOne() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
-    SharedDisk disk = world.disks().getFirst();
+    SimulatedSharedDisk disk = world.disks().getFirst();
     world.hosts().getFirst().ways().clog(disk);
     assertContinueWithout(disk, world.hosts());
   }
@@ -115,7 +115,7 @@ class HungDiskSimulationTest {
   void anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
-    SharedDisk disk = world.disks().getFirst();
+    SimulatedSharedDisk disk = world.disks().getFirst();
     SimulatedHost host = world.hosts().getFirst();
     host.ways().clog(disk);
     simulation.run(Duration.ofSeconds(1));
@@ -135,7 +135,7 @@ class HungDiskSimulationTest {
   void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
-    SharedDisk disk = world.disks().getFirst();
+    SimulatedSharedDisk disk = world.disks().getFirst();
     SimulatedHost stopping = world.hosts().getFirst();
     stopping.ways().clog(disk);
     assertContinueWithout(disk, world.hosts());
@@ -172,7 +172,7 @@ class HungDiskSimulationTest {
   private void hangEachDiskForADifferentNode() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
-    List<SharedDisk> members = world.bitmaps().inSync();
+    List<SimulatedSharedDisk> members = world.bitmaps().inSync();
     for (int i = 0; i < members.size(); i++) {
       world.hosts().get(i).ways().clog(members.get(i));
     }

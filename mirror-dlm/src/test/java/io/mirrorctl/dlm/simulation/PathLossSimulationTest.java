@@ -26,7 +26,7 @@ class PathLossSimulationTest {
           simulation,
           SimulationEventTrace.hashOnly(simulation));
 
-  private SharedDisk disk;
+  private SimulatedSharedDisk disk;
   private SimulatedHost host;
   private SimulatedHost.Life life;
   private ClusterArray array;
@@ -64,7 +64,7 @@ class PathLossSimulationTest {
     return array.halted().isPresent();
   }
 
-  private void cut(List<SimulatedHost> hosts, List<SharedDisk> disks) {
+  private void cut(List<SimulatedHost> hosts, List<SimulatedSharedDisk> disks) {
     hosts.forEach(one -> disks.forEach(one.ways()::clog));
     simulation.run(NOTICED);
     hosts.forEach(one -> disks.forEach(one.ways()::detectDisconnection));

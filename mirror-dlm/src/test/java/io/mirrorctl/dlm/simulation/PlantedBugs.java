@@ -76,7 +76,7 @@ final class PlantedBugs {
           bug(
                   "A14",
                   "a node that waits for the resync lock cannot be stopped",
-                  "dlm/cluster/ResyncPermits",
+                  "dlm/cluster/ClusterResyncPermitIssuer",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
               .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
@@ -118,7 +118,7 @@ final class PlantedBugs {
           bug(
               "T7",
               "a resync copies a range concurrently with a write to it",
-              "core/array/internal/sync/RangeCopy",
+              "core/array/internal/sync/ResyncRangeCopier",
               "try (var _ = ranges.acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
           bug(
@@ -265,7 +265,7 @@ final class PlantedBugs {
           bug(
               "window",
               "the other nodes are not notified of a resync window",
-              "dlm/cluster/ResyncPermits",
+              "dlm/cluster/ClusterResyncPermitIssuer",
               "broadcast(new Resyncing(ResyncWindows.of(windows)));",
               ""),
           bug(
@@ -277,13 +277,13 @@ final class PlantedBugs {
           bug(
               "deaths",
               "a member is marked in sync although a node died during its rebuild",
-              "core/array/internal/sync/SyncPass",
+              "core/array/internal/sync/FullResyncPass",
               "&& cluster.deaths() == deaths;",
               ";"),
           bug(
               "dirty",
               "a member is marked in sync although chunks became dirty during its rebuild",
-              "core/array/internal/sync/SyncPass",
+              "core/array/internal/sync/FullResyncPass",
               "sameLegs(now) && bitmap.neededChunks() == 0",
               "sameLegs(now)"),
           bug(
@@ -295,7 +295,7 @@ final class PlantedBugs {
           bug(
               "source",
               "a resync copies from a different member than the one that serves reads",
-              "core/array/internal/sync/RangeCopy",
+              "core/array/internal/sync/ResyncRangeCopier",
               "range.startBytes() / ReadBalancingStrategy.UNIT_BYTES,",
               "range.startBytes() / ReadBalancingStrategy.UNIT_BYTES + 5,"),
           bug(

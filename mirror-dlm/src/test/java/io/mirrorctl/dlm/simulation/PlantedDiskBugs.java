@@ -17,7 +17,7 @@ final class PlantedDiskBugs {
           bug(
               "unlogged",
               "a rebuild skips unreadable sectors without logging them as bad",
-              "core/array/internal/sync/RangeCopy",
+              "core/array/internal/sync/ResyncRangeCopier",
               "return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;",
               "return Result.DONE;"),
           bug(

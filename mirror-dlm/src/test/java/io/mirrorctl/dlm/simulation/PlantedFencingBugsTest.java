@@ -48,7 +48,7 @@ class PlantedFencingBugsTest {
             "return Duration.ZERO;"),
         PlantedBug.of(
             "only a node that has just joined grants the others a grace period",
-            "dlm/member/PeerLiveness",
+            "dlm/member/PeerLivenessTracker",
             ".anyMatch(other ->",
             ".limit(0).anyMatch(other ->"),
         PlantedBug.of(

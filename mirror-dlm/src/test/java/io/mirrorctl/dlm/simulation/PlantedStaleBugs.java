@@ -14,7 +14,7 @@ final class PlantedStaleBugs {
           bug(
               "stale-start",
               "a node starts an array without checking the in-sync record",
-              "dlm/cluster/DlmClusterPort",
+              "dlm/cluster/DlmClusterCoordinator",
               "registry.refuseStale(disks);",
               ""),
           bug(

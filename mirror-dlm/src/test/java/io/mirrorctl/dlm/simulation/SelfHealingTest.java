@@ -7,7 +7,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -95,7 +95,7 @@ class SelfHealingTest {
       int number =
           simulation.random().nextInt(Math.min(world.hosts().size(), world.disks().size()));
       SimulatedHost host = world.hosts().get(number);
-      SharedDisk disk = world.disks().get(number);
+      SimulatedSharedDisk disk = world.disks().get(number);
       if (simulation.random().nextBoolean()) {
         announceShutdown(disk);
       }
@@ -112,7 +112,7 @@ class SelfHealingTest {
     world.end();
   }
 
-  private void announceShutdown(SharedDisk disk) {
+  private void announceShutdown(SimulatedSharedDisk disk) {
     long end = simulation.nanos() + Timeouts.DISK_RELEASE.toNanos();
     Set<Vote> votes;
     do {
@@ -137,7 +137,7 @@ class SelfHealingTest {
   void redundancyReturnsAfterASecondFailureDuringTheReAdd(SecondFailure failure, long seed)
       throws IOException {
     begin(seed);
-    SharedDisk target = world.disks().getFirst();
+    SimulatedSharedDisk target = world.disks().getFirst();
     announceShutdown(target);
     servers.disconnect(world.hosts(), target);
     simulation.run(Duration.ofSeconds(1));
@@ -162,7 +162,7 @@ class SelfHealingTest {
     world.end();
   }
 
-  private void strike(SecondFailure failure, SimulatedHost initiator, SharedDisk target) {
+  private void strike(SecondFailure failure, SimulatedHost initiator, SimulatedSharedDisk target) {
     switch (failure) {
       case INITIATOR_DIES -> initiator.crash();
       case PEER_DIES ->

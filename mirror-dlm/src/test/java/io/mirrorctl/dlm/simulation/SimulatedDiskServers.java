@@ -10,14 +10,14 @@ import java.util.stream.Stream;
 
 /** Stops and starts the disk servers of a simulated cluster. */
 record SimulatedDiskServers(SimulatedCluster world) {
-  private static Stream<ShutdownListener> listeners(SimulatedHost host, SharedDisk member) {
+  private static Stream<ShutdownListener> listeners(SimulatedHost host, SimulatedSharedDisk member) {
     return host.life().stream()
         .flatMap(life -> member.pathsOf(life).stream())
         .flatMap(path -> path.shutdownListener().stream());
   }
 
   /** Announces a shutdown to every node once, and returns their votes. */
-  Set<Vote> announce(List<SharedDisk> disks) {
+  Set<Vote> announce(List<SimulatedSharedDisk> disks) {
     Set<Vote> votes = EnumSet.noneOf(Vote.class);
     for (SimulatedHost host : world.hosts()) {
       host.life()
@@ -35,7 +35,7 @@ record SimulatedDiskServers(SimulatedCluster world) {
     return votes;
   }
 
-  void disconnect(List<SimulatedHost> hosts, SharedDisk member) {
+  void disconnect(List<SimulatedHost> hosts, SimulatedSharedDisk member) {
     for (SimulatedHost host : hosts) {
       host.ways().clog(member);
       host.ways().detectDisconnection(member);
@@ -43,7 +43,7 @@ record SimulatedDiskServers(SimulatedCluster world) {
     }
   }
 
-  void restart(SharedDisk member) {
+  void restart(SimulatedSharedDisk member) {
     world.hosts().forEach(host -> host.ways().restore(member));
   }
 }

@@ -83,7 +83,7 @@ record ChecksumScenario(DemoInputFile input, DemoSteps scenes) {
   /** Reads all data back, and returns the number of blocks that the reads have repaired. */
   private long read(DemoNode node, NbdDevice mirror, String wanted, long changed)
       throws IOException, InterruptedException {
-    DemoData text = mirror::read;
+    DemoDataSource text = mirror::read;
     String found = text.sha256(input.bytes());
     require(
         found.equals(wanted),

@@ -19,7 +19,7 @@ final class DemoDataWriter {
   static final int BLOCK = 256 << 10;
   private static final int MAX_IN_FLIGHT = 4;
 
-  private final DemoData text;
+  private final DemoDataSource text;
   private final long bytes;
   private final Env env;
   private final BitSet sent = new BitSet();
@@ -33,7 +33,7 @@ final class DemoDataWriter {
    *
    * @param bytes the number of bytes to write
    */
-  DemoDataWriter(DemoData text, long bytes, Env env) {
+  DemoDataWriter(DemoDataSource text, long bytes, Env env) {
     this.text = text;
     this.bytes = bytes;
     this.env = env;
@@ -143,8 +143,8 @@ final class DemoDataWriter {
     ByteBuffer buffer = ByteBuffer.allocateDirect(BLOCK);
     for (int block = next(); block >= 0; block = next()) {
       try {
-        long units = Math.ceilDiv(length(block), (long) DemoData.UNIT);
-        buffer.clear().limit((int) units * DemoData.UNIT);
+        long units = Math.ceilDiv(length(block), (long) DemoDataSource.UNIT);
+        buffer.clear().limit((int) units * DemoDataSource.UNIT);
         text.read((long) block * BLOCK, buffer);
         mirror.write((long) block * BLOCK, buffer.flip());
       } catch (IOException e) {

@@ -19,7 +19,7 @@ import java.time.Duration;
  */
 final class DemoInitiator implements Closeable {
   /** The block size of the LUN, in bytes. */
-  static final int BLOCK = DemoData.UNIT;
+  static final int BLOCK = DemoDataSource.UNIT;
 
   /** The maximum size of a write. */
   static final int MAX_WRITE_BYTES = 256 << 10;

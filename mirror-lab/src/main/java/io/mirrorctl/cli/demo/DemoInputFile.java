@@ -15,7 +15,7 @@ import java.nio.file.StandardOpenOption;
  *
  * <p>Threading: safe to call from any thread.
  */
-final class DemoInputFile implements DemoData, Closeable {
+final class DemoInputFile implements DemoDataSource, Closeable {
   private final Path path;
   private final FileChannel channel;
   private final long bytes;

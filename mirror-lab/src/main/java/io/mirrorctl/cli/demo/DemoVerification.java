@@ -19,7 +19,7 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
    * @param after the writer's record of sent and acknowledged blocks
    */
   static DemoVerification verify(
-      DemoData mirror, long bytes, DemoData before, DemoData then, DemoDataWriter after)
+      DemoDataSource mirror, long bytes, DemoDataSource before, DemoDataSource then, DemoDataWriter after)
       throws IOException {
     var eye = new Verifier(before, then, after);
     mirror.each(bytes, eye::take);
@@ -28,16 +28,16 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
   }
 
   private static final class Verifier {
-    private final DemoData before;
-    private final DemoData then;
+    private final DemoDataSource before;
+    private final DemoDataSource then;
     private final DemoDataWriter copy;
-    private final MessageDigest digest = DemoData.sha256();
-    private final ByteBuffer oldPiece = ByteBuffer.allocate(DemoData.PIECE);
-    private final ByteBuffer newPiece = ByteBuffer.allocate(DemoData.PIECE);
+    private final MessageDigest digest = DemoDataSource.sha256();
+    private final ByteBuffer oldPiece = ByteBuffer.allocate(DemoDataSource.PIECE);
+    private final ByteBuffer newPiece = ByteBuffer.allocate(DemoDataSource.PIECE);
     private long wrongAt = -1;
     private long unansweredNew;
 
-    Verifier(DemoData before, DemoData then, DemoDataWriter copy) {
+    Verifier(DemoDataSource before, DemoDataSource then, DemoDataWriter copy) {
       this.before = before;
       this.then = then;
       this.copy = copy;
@@ -47,8 +47,8 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
       int length = found.remaining();
       before.read(offset, oldPiece.clear().limit(length));
       then.read(offset, newPiece.clear().limit(length));
-      for (int at = 0; at < length; at += DemoData.UNIT) {
-        int unit = Math.min(DemoData.UNIT, length - at);
+      for (int at = 0; at < length; at += DemoDataSource.UNIT) {
+        int unit = Math.min(DemoDataSource.UNIT, length - at);
         classify(
             offset + at,
             found.slice(at, unit).equals(oldPiece.slice(at, unit)),

@@ -128,7 +128,7 @@ final class IscsiFailoverScenario {
 
   private String compare(DemoMultipath disk) throws IOException {
     String wanted = input.sha256(input.bytes());
-    DemoData text = disk::read;
+    DemoDataSource text = disk::read;
     String found = text.sha256(input.bytes());
     require(
         found.equals(wanted),

@@ -30,7 +30,7 @@ final class NodeFailureScenario {
   private static final long MIN_SPEED = 16L << 20;
 
   private final DemoInputFile input;
-  private final DemoData inverted;
+  private final DemoDataSource inverted;
   private final DemoSteps scenes;
   private final Env env;
   private long acknowledged;
@@ -111,7 +111,7 @@ final class NodeFailureScenario {
   }
 
   private String sha256(NbdDevice mirror) throws IOException {
-    DemoData text = mirror::read;
+    DemoDataSource text = mirror::read;
     return text.sha256(input.bytes());
   }
 

@@ -84,7 +84,7 @@ public final class ClusterMembership implements Closeable {
   private final ReentrantLock lock = new ReentrantLock();
   private final NodeIncarnationStarter incarnations;
   private volatile MembershipState state;
-  private volatile @Nullable LeaveWatchdog limit;
+  private volatile @Nullable ClusterLeaveTimeoutWatchdog limit;
   private CompletableFuture<Void> keeper = CompletableFuture.completedFuture(null);
 
   private ClusterMembership(
@@ -454,7 +454,7 @@ public final class ClusterMembership implements Closeable {
     lock.lock();
     try {
       if (closing.complete(null) && state instanceof MembershipState.In(ClusterNode node, var _)) {
-        limit = LeaveWatchdog.start(node, config.node(), env);
+        limit = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env);
       }
     } finally {
       lock.unlock();
@@ -498,7 +498,7 @@ public final class ClusterMembership implements Closeable {
     prepareToLeave();
     keeper.join();
     incarnations.names().store().map(incarnations::farewell).ifPresent(DepartureRecorder::leaves);
-    LeaveWatchdog running = limit;
+    ClusterLeaveTimeoutWatchdog running = limit;
     try {
       switch (markLeft()) {
         case MembershipState.In(ClusterNode node, MembershipEventForwarder life)

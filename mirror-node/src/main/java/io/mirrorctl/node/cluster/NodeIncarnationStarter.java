@@ -196,7 +196,7 @@ final class NodeIncarnationStarter {
    * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the other nodes look up its name by its node number. This node's number may have been reassigned, so they could fence the wrong node.
    */
   private void leaveImmediately(ClusterNode node) {
-    try (var _ = LeaveWatchdog.start(node, config.node(), env)) {
+    try (var _ = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env)) {
       node.leave();
     } catch (IOException e) {
       LOG.log(

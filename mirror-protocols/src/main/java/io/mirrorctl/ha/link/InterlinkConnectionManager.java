@@ -63,7 +63,7 @@ public final class InterlinkConnectionManager implements Closeable {
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(4);
 
   private final Env env;
-  private final LinkTls tls;
+  private final InterlinkTls tls;
   private final LinkView view;
   private final InterlinkMessageListener listener;
   private final ListeningSocket acceptor;
@@ -92,7 +92,7 @@ public final class InterlinkConnectionManager implements Closeable {
 
   private InterlinkConnectionManager(
       Env env,
-      LinkTls tls,
+      InterlinkTls tls,
       LinkView view,
       InterlinkMessageListener listener,
       ListeningSocket door) {
@@ -114,7 +114,7 @@ public final class InterlinkConnectionManager implements Closeable {
   public static InterlinkConnectionManager start(
       LinkConfig config, LinkView view, InterlinkMessageListener listener, Env env)
       throws IOException {
-    var tls = new LinkTls(config);
+    var tls = new InterlinkTls(config);
     tls.check(view.self().name());
     ListeningSocket door = ListeningSocket.openAll(List.of(config.address()), List.of()).getFirst();
     var link = new InterlinkConnectionManager(env, tls, view, listener, door);

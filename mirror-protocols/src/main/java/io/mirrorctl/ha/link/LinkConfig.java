@@ -21,6 +21,6 @@ public record LinkConfig(Endpoint.Tcp address, Path certificate, Path key, Path 
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public void check(String node) throws IOException {
-    new LinkTls(this).check(node);
+    new InterlinkTls(this).check(node);
   }
 }

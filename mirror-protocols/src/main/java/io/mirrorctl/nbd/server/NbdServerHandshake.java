@@ -182,7 +182,7 @@ final class NbdServerHandshake {
    * Handles a handshake option for which the protocol allows an error reply.
    */
   private Step option(int option, int length) throws IOException, InterruptedException {
-    var replies = new OptionReplies(option);
+    var replies = new NbdOptionReplyWriter(option);
     if (length > MAX_OPTION_BYTES) {
       input.skip(length);
       replies.error(
@@ -252,22 +252,22 @@ final class NbdServerHandshake {
       return answer(replies);
     } catch (Malformed e) {
       return answer(
-          new OptionReplies(option).error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
+          new NbdOptionReplyWriter(option).error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
     }
   }
 
-  private Step answer(OptionReplies replies) throws IOException {
+  private Step answer(NbdOptionReplyWriter replies) throws IOException {
     transport.write(replies.toBytes());
     return Step.NEXT_OPTION;
   }
 
-  private void list(OptionDataReader data, OptionReplies replies) throws Malformed {
+  private void list(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
     data.end();
     server.exports().all().forEach(replies::server);
     replies.ack();
   }
 
-  private Step startTls(OptionDataReader data, OptionReplies replies)
+  private Step startTls(OptionDataReader data, NbdOptionReplyWriter replies)
       throws IOException, Malformed {
     data.end();
     if (transport.isTls()) {
@@ -292,7 +292,7 @@ final class NbdServerHandshake {
     return Step.NEXT_OPTION;
   }
 
-  private Step infoOrGo(int option, OptionDataReader data, OptionReplies replies)
+  private Step infoOrGo(int option, OptionDataReader data, NbdOptionReplyWriter replies)
       throws IOException, InterruptedException, Malformed {
     String name = data.string();
     int count = data.u16();
@@ -324,7 +324,7 @@ final class NbdServerHandshake {
     String obstacle = gate.admit(agreed, transport, input);
     if (obstacle != null) {
       return answer(
-          new OptionReplies(option)
+          new NbdOptionReplyWriter(option)
               .error(
                   NbdProtocolConstants.REP_ERR_POLICY,
                   "%s: %s".formatted(export.name(), obstacle)));
@@ -395,7 +395,7 @@ final class NbdServerHandshake {
         || likeReleasedNode;
   }
 
-  private void metaContext(boolean select, OptionDataReader data, OptionReplies replies)
+  private void metaContext(boolean select, OptionDataReader data, NbdOptionReplyWriter replies)
       throws Malformed {
     String name = data.string();
     int count = data.u32();
@@ -421,7 +421,7 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void handleDiskServerOption(int option, OptionDataReader data, OptionReplies replies)
+  private void handleDiskServerOption(int option, OptionDataReader data, NbdOptionReplyWriter replies)
       throws InterruptedException, Malformed {
     if (server.fences().isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is not a disk server");
@@ -459,7 +459,7 @@ final class NbdServerHandshake {
     }
   }
 
-  private void session(OptionDataReader data, OptionReplies replies) throws Malformed {
+  private void session(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
     SessionId next = data.session();
     data.end();
     if (client instanceof DiskClientIdentity.Unknown) {
@@ -469,7 +469,7 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void checkPath(OptionDataReader data, OptionReplies replies)
+  private void checkPath(OptionDataReader data, NbdOptionReplyWriter replies)
       throws IOException, Malformed {
     String name = data.string();
     data.end();
@@ -482,7 +482,7 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void hostReport(OptionDataReader data, OptionReplies replies) throws Malformed {
+  private void hostReport(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
     String name = data.string();
     data.end();
     if (server.exports().find(name).map(Export::device).orElse(null)
@@ -492,7 +492,7 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void attach(OptionDataReader data, OptionReplies replies) throws Malformed {
+  private void attach(OptionDataReader data, NbdOptionReplyWriter replies) throws Malformed {
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
       return;
@@ -504,7 +504,7 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void pollShutdown(OptionDataReader data, OptionReplies replies)
+  private void pollShutdown(OptionDataReader data, NbdOptionReplyWriter replies)
       throws InterruptedException, Malformed {
     Vote vote = ShutdownVoteCodec.decode(data.u32());
     data.end();

@@ -82,7 +82,7 @@ class HostileHeadsTest {
 
   /** Connects with a valid certificate, waiting until the head accepts another connection. */
   private BlockingByteStream dialWithCertificate() throws IOException {
-    var tls = new LinkTls(TestHead.config(certificates, "n1"));
+    var tls = new InterlinkTls(TestHead.config(certificates, "n1"));
     return await()
         .pollDelay(Duration.ZERO)
         .ignoreExceptionsInstanceOf(IOException.class)

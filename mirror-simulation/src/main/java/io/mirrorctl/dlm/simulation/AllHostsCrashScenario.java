@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.env.Invariant;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -84,7 +84,7 @@ final class AllHostsCrashScenario {
     if (simulation.random().nextInt(4) == 0) {
       return; // All disks return together.
     }
-    SharedDisk current = any(world.bitmaps().inSync());
+    SimulatedSharedDisk current = any(world.bitmaps().inSync());
     crashAtCommit = simulation.random().nextInt(4) == 0;
     Optional<String> refusal = startFrom(current);
     crashAtCommit = false;
@@ -97,7 +97,7 @@ final class AllHostsCrashScenario {
   }
 
   private void checkStaleDisks() {
-    for (SharedDisk disk : world.disks()) {
+    for (SimulatedSharedDisk disk : world.disks()) {
       if (lacksWrites(disk)) {
         Invariant.check(
             startFrom(disk).isPresent(),
@@ -107,7 +107,7 @@ final class AllHostsCrashScenario {
     }
   }
 
-  private boolean lacksWrites(SharedDisk disk) {
+  private boolean lacksWrites(SimulatedSharedDisk disk) {
     try {
       world
           .oracle()
@@ -123,7 +123,7 @@ final class AllHostsCrashScenario {
    * Starts the array on one host from this disk alone, and then crashes the host. Returns the
    * reason if the start was refused.
    */
-  private Optional<String> startFrom(SharedDisk disk) {
+  private Optional<String> startFrom(SimulatedSharedDisk disk) {
     SimulatedHost host = any(world.hosts());
     world.trace().log("%s returns with only %s", host.toString(), disk.name());
     host.restartWithOnly(disk);

@@ -35,23 +35,23 @@ final class BitmapInvariantChecker {
      * Reports a change to the set of members, and throws if such a change is not allowed at this
      * time.
      */
-    void membersChanged(String what, Predicate<SharedDisk> leavesOut);
+    void membersChanged(String what, Predicate<SimulatedSharedDisk> leavesOut);
   }
 
-  private final List<SharedDisk> disks;
+  private final List<SimulatedSharedDisk> disks;
   private final long chunkBytes;
   private final int slots;
   private final SectorOracle oracle;
   private final MembershipListener onChange;
-  private final Map<SharedDisk, Optional<Superblock>> superblocks = new HashMap<>();
+  private final Map<SimulatedSharedDisk, Optional<Superblock>> superblocks = new HashMap<>();
 
   /** The event count at which each member last became in sync. */
-  private final Map<SharedDisk, Long> inSyncSinceEvents = new HashMap<>();
+  private final Map<SimulatedSharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
    * The disks that a newer superblock on another member records as removed. A removed disk keeps its last superblock, and another disk may have reused its device number.
    */
-  private final Set<SharedDisk> removed = new HashSet<>();
+  private final Set<SimulatedSharedDisk> removed = new HashSet<>();
 
   /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
@@ -62,7 +62,7 @@ final class BitmapInvariantChecker {
    * @param onChange called when a superblock records a different set of members
    */
   BitmapInvariantChecker(
-      List<SharedDisk> disks,
+      List<SimulatedSharedDisk> disks,
       long chunkBytes,
       int slots,
       SectorOracle oracle,
@@ -75,7 +75,7 @@ final class BitmapInvariantChecker {
   }
 
   /** Checks the invariants after the given sectors of a disk may have changed. */
-  void changed(SharedDisk disk, SectorRange range) {
+  void changed(SimulatedSharedDisk disk, SectorRange range) {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
       superblocks.remove(disk);
@@ -87,7 +87,7 @@ final class BitmapInvariantChecker {
     if (own.isEmpty()) {
       return;
     }
-    List<SharedDisk> inSync = inSync();
+    List<SimulatedSharedDisk> inSync = inSync();
     if (inSync.contains(disk)) {
       long data = own.get().dataOffset();
       if (range.end() <= data) {
@@ -104,7 +104,7 @@ final class BitmapInvariantChecker {
    * Returns whether a superblock write only brings a returning disk up to date. The written
    * superblock must match the state that the in-sync members already record.
    */
-  private boolean isCatchingUp(SharedDisk disk, Superblock after) {
+  private boolean isCatchingUp(SimulatedSharedDisk disk, Superblock after) {
     return !isInSync(after)
         && disks.stream()
             .filter(other -> other != disk)
@@ -115,9 +115,9 @@ final class BitmapInvariantChecker {
                     && own.settled().devRoles().equals(after.devRoles()));
   }
 
-  private void superblockChanged(SharedDisk disk, Optional<Superblock> before, Superblock after) {
+  private void superblockChanged(SimulatedSharedDisk disk, Optional<Superblock> before, Superblock after) {
     removed.remove(disk);
-    for (SharedDisk other : disks) {
+    for (SimulatedSharedDisk other : disks) {
       superblock(other)
           .ifPresent(own -> {
             if (isRemoved(own, after)) {
@@ -144,7 +144,7 @@ final class BitmapInvariantChecker {
       onChange.membersChanged(
           "a different set of members is written to %s".formatted(disk.name()), excludedBy(after));
     }
-    List<SharedDisk> inSync = inSync();
+    List<SimulatedSharedDisk> inSync = inSync();
     boolean news = before.filter(own -> own.events() == after.events()).isEmpty();
     if (news
         && inSync.stream()
@@ -161,7 +161,7 @@ final class BitmapInvariantChecker {
    * Returns a predicate that matches the disks that this superblock excludes from the array.
    * Earlier requests to an excluded disk may still be in flight.
    */
-  private Predicate<SharedDisk> excludedBy(Superblock told) {
+  private Predicate<SimulatedSharedDisk> excludedBy(Superblock told) {
     return disk ->
         superblock(disk)
             .map(Superblock::devNumber)
@@ -186,11 +186,11 @@ final class BitmapInvariantChecker {
    * the array.
    */
   private void checkRoles() {
-    Map<Long, SharedDisk> byEvents = new HashMap<>();
-    for (SharedDisk disk : disks) {
+    Map<Long, SimulatedSharedDisk> byEvents = new HashMap<>();
+    for (SimulatedSharedDisk disk : disks) {
       superblock(disk)
           .ifPresent(own -> {
-            SharedDisk other = byEvents.putIfAbsent(own.events(), disk);
+            SimulatedSharedDisk other = byEvents.putIfAbsent(own.events(), disk);
             Invariant.check(
                 other == null
                     || superblock(other).orElseThrow().devRoles().equals(own.devRoles())
@@ -207,11 +207,11 @@ final class BitmapInvariantChecker {
   }
 
   /** Determines in which of the given sectors the in-sync members differ. */
-  private void compare(List<SharedDisk> inSync, int start, int end) {
+  private void compare(List<SimulatedSharedDisk> inSync, int start, int end) {
     differing.clear(start, end);
     // For each sector, the data of the first member that holds it.
     byte[][] holder = new byte[end - start][];
-    for (SharedDisk disk : inSync) {
+    for (SimulatedSharedDisk disk : inSync) {
       byte[] data = data(disk, start, end);
       for (SectorRange part : held(disk, start, end)) {
         int known = Math.clamp(oracle.sectors(), (int) part.start(), (int) part.end());
@@ -233,7 +233,7 @@ final class BitmapInvariantChecker {
    * Returns the array sectors from {@code start} to {@code end}, excluding the sectors in the
    * disk's bad-block log.
    */
-  List<SectorRange> held(SharedDisk disk, int start, int end) {
+  List<SectorRange> held(SimulatedSharedDisk disk, int start, int end) {
     Superblock own = superblock(disk).orElseThrow();
     BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
     if (!own.has(SuperblockFeature.BAD_BLOCKS)) {
@@ -249,7 +249,7 @@ final class BitmapInvariantChecker {
     throw new AssertionError("%s has no valid bad-block log: %s".formatted(disk.name(), read));
   }
 
-  boolean isInSync(SharedDisk disk) {
+  boolean isInSync(SimulatedSharedDisk disk) {
     return inSync().contains(disk);
   }
 
@@ -257,7 +257,7 @@ final class BitmapInvariantChecker {
    * Returns whether the disk is in sync or being rebuilt according to its own superblock. Returns
    * false if a newer superblock contradicts the disk's superblock.
    */
-  boolean isInUse(SharedDisk disk) {
+  boolean isInUse(SimulatedSharedDisk disk) {
     return superblock(disk).filter(Superblock::isActive).isPresent() && !removed.contains(disk);
   }
 
@@ -269,7 +269,7 @@ final class BitmapInvariantChecker {
   }
 
   /** Returns whether the disk is a current or former member according to its own superblock. */
-  boolean isKnown(SharedDisk disk) {
+  boolean isKnown(SimulatedSharedDisk disk) {
     return superblock(disk).filter(own -> !own.devRoles().isEmpty()).isPresent();
   }
 
@@ -283,9 +283,9 @@ final class BitmapInvariantChecker {
 
   /** Checks the members after a write to this sector has been acknowledged to the client. */
   void acknowledged(int sector) {
-    List<SharedDisk> holders =
+    List<SimulatedSharedDisk> holders =
         inSync().stream().filter(disk -> !held(disk, sector, sector + 1).isEmpty()).toList();
-    for (SharedDisk disk : holders) {
+    for (SimulatedSharedDisk disk : holders) {
       checkHeld(disk, sector, data(disk, sector, sector + 1));
     }
     Invariant.check(
@@ -294,7 +294,7 @@ final class BitmapInvariantChecker {
         sector);
   }
 
-  private void checkHeld(SharedDisk disk, int first, byte[] data) {
+  private void checkHeld(SimulatedSharedDisk disk, int first, byte[] data) {
     try {
       oracle.checkMember(first, data);
     } catch (AssertionError e) {
@@ -303,14 +303,14 @@ final class BitmapInvariantChecker {
     }
   }
 
-  private void checkMarked(List<SharedDisk> inSync) {
+  private void checkMarked(List<SimulatedSharedDisk> inSync) {
     int inChunk = (int) (chunkBytes / 512);
     for (int at = differing.nextSetBit(0);
         at >= 0;
         at = differing.nextSetBit((at / inChunk + 1) * inChunk)) {
       int chunk = at / inChunk;
       boolean marked = false;
-      for (SharedDisk disk : inSync) {
+      for (SimulatedSharedDisk disk : inSync) {
         boolean here = isMarked(disk, chunk);
         marked |= here;
         Invariant.check(
@@ -326,12 +326,12 @@ final class BitmapInvariantChecker {
     }
   }
 
-  private byte[] data(SharedDisk disk, int start, int end) {
+  private byte[] data(SimulatedSharedDisk disk, int start, int end) {
     long offset = (superblock(disk).orElseThrow().dataOffset() + start) * 512;
     return disk.storage().peek(offset, (end - start) * 512);
   }
 
-  private boolean isMarked(SharedDisk disk, int chunk) {
+  private boolean isMarked(SimulatedSharedDisk disk, int chunk) {
     Superblock superblock = superblock(disk).orElseThrow();
     var geometry = new BitmapGeometry(superblock.size(), chunkBytes);
     var area =
@@ -349,7 +349,7 @@ final class BitmapInvariantChecker {
    * Returns the members that are in sync according to their own superblock and have the highest
    * event count.
    */
-  List<SharedDisk> inSync() {
+  List<SimulatedSharedDisk> inSync() {
     long newest =
         disks.stream()
             .flatMap(disk -> superblock(disk).stream())
@@ -362,16 +362,16 @@ final class BitmapInvariantChecker {
         .toList();
   }
 
-  private Optional<Superblock> superblock(SharedDisk disk) {
+  private Optional<Superblock> superblock(SimulatedSharedDisk disk) {
     return superblocks.computeIfAbsent(disk, BitmapInvariantChecker::read);
   }
 
-  private static Optional<Superblock> read(SharedDisk disk) {
+  private static Optional<Superblock> read(SimulatedSharedDisk disk) {
     return storedSuperblock(disk).map(Superblock::settled);
   }
 
   /** Returns the superblock exactly as it is stored on the disk. */
-  private static Optional<Superblock> storedSuperblock(SharedDisk disk) {
+  private static Optional<Superblock> storedSuperblock(SimulatedSharedDisk disk) {
     ByteBuffer block =
         ByteBuffer.wrap(disk.storage().peek(SUPERBLOCK.start() * 512, SuperblockCodec.BLOCK_BYTES));
     return SuperblockCodec.decode(block, SUPERBLOCK.start(), disk.storage().sizeBytes() / 512)

@@ -64,16 +64,16 @@ final class ChecksumInvariantChecker {
     member.corrupt(SimulatedCluster.DATA + AREA.arrayBytes(), label.array());
   }
 
-  private List<SharedDisk> inSync() {
+  private List<SimulatedSharedDisk> inSync() {
     return world.bitmaps().inSync();
   }
 
   private List<SimDisk> members() {
-    return inSync().stream().map(SharedDisk::storage).toList();
+    return inSync().stream().map(SimulatedSharedDisk::storage).toList();
   }
 
   /** Checks the invariants after the given sectors of a disk may have changed. */
-  void changed(SharedDisk disk, SectorRange range) {
+  void changed(SimulatedSharedDisk disk, SectorRange range) {
     oracle.changed(disk.storage(), range);
     oracle.check(members(), this::isLogged);
     if (inSync().contains(disk) && !disk.hasFailed()) {
@@ -82,14 +82,14 @@ final class ChecksumInvariantChecker {
   }
 
   private boolean isLogged(SimDisk storage, int block) {
-    SharedDisk disk = inSync().get(members().indexOf(storage));
+    SimulatedSharedDisk disk = inSync().get(members().indexOf(storage));
     SectorRange all = SectorRange.ofLength(8L * block, 8);
     return !world.bitmaps().held(disk, (int) all.start(), (int) all.end()).equals(List.of(all));
   }
 
   /** Checks the invariants after a power cut, which may have changed any sector. */
   void lostPower() {
-    for (SharedDisk disk : world.disks()) {
+    for (SimulatedSharedDisk disk : world.disks()) {
       oracle.changed(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
     }
     inSync().forEach(disk -> changed(disk, new SectorRange(0, 0)));
@@ -196,7 +196,7 @@ final class ChecksumInvariantChecker {
   }
 
   /** Corrupts a checksum page on this disk, simulating bit rot or a misdirected write. */
-  void corruptPage(SharedDisk disk) {
+  void corruptPage(SimulatedSharedDisk disk) {
     long at = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
     long from = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
     world.trace().log("FAULT: %s has a wrong page of checksums at %d", disk.name(), at);

@@ -20,12 +20,12 @@ final class HostConnectivity {
   private final Map<String, List<Runnable>> stuck = new HashMap<>();
 
   /** Makes requests to the disk fail until {@link #restore} is called. */
-  void cut(SharedDisk disk) {
+  void cut(SimulatedSharedDisk disk) {
     cut.add(disk.name());
   }
 
   /** Blocks the path, so that requests reach the disk only after {@link #restore} is called. */
-  void clog(SharedDisk disk) {
+  void clog(SimulatedSharedDisk disk) {
     stuck.putIfAbsent(disk.name(), new ArrayList<>());
   }
 
@@ -33,31 +33,31 @@ final class HostConnectivity {
    * Marks the disk as disconnected if its path is blocked, so that callers of {@link #isConnected}
    * detect the outage.
    */
-  void detectDisconnection(SharedDisk disk) {
+  void detectDisconnection(SimulatedSharedDisk disk) {
     if (isClogged(disk)) {
       unconnected.add(disk.name());
     }
   }
 
-  boolean isConnected(SharedDisk disk) {
+  boolean isConnected(SimulatedSharedDisk disk) {
     return !unconnected.contains(disk.name());
   }
 
   /** Returns the number of times that the host has reconnected to the disk's server. */
-  int reconnects(SharedDisk disk) {
+  int reconnects(SimulatedSharedDisk disk) {
     return reconnects.count(disk.name());
   }
 
   /** Sets whether the disk itself is still processing requests that this host has sent. */
-  void inDisk(SharedDisk disk, boolean still) {
+  void inDisk(SimulatedSharedDisk disk, boolean still) {
     boolean _ = still ? inDisk.add(disk.name()) : inDisk.remove(disk.name());
   }
 
-  boolean isInDisk(SharedDisk disk) {
+  boolean isInDisk(SimulatedSharedDisk disk) {
     return inDisk.contains(disk.name());
   }
 
-  void restore(SharedDisk disk) {
+  void restore(SimulatedSharedDisk disk) {
     if (unconnected.remove(disk.name())) {
       reconnects.add(disk.name());
     }
@@ -69,18 +69,18 @@ final class HostConnectivity {
     }
   }
 
-  boolean isCut(SharedDisk disk) {
+  boolean isCut(SimulatedSharedDisk disk) {
     return cut.contains(disk.name());
   }
 
-  boolean isClogged(SharedDisk disk) {
+  boolean isClogged(SimulatedSharedDisk disk) {
     return stuck.containsKey(disk.name());
   }
 
   /**
    * Runs the request immediately, or queues it until the path is restored if the path is blocked.
    */
-  void deliver(SharedDisk disk, Runnable request) {
+  void deliver(SimulatedSharedDisk disk, Runnable request) {
     List<Runnable> before = stuck.get(disk.name());
     if (before == null) {
       request.run();

@@ -9,7 +9,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -89,7 +89,7 @@ final class SimulatedCluster {
   private final int sectors;
 
   private final SectorOracle oracle;
-  private final List<SharedDisk> disks = new ArrayList<>();
+  private final List<SimulatedSharedDisk> disks = new ArrayList<>();
   private final BitmapInvariantChecker bitmaps;
   private final List<SimulatedHost> hosts = new ArrayList<>();
   private final List<SimulatedClient> clients = new ArrayList<>();
@@ -102,7 +102,7 @@ final class SimulatedCluster {
 
   private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
 
-  private final FaultTriggers moments;
+  private final SimulationFaultTriggers moments;
   private final SimulationFaultInjector faults;
   private boolean calm;
   private volatile boolean commandDied;
@@ -132,7 +132,7 @@ final class SimulatedCluster {
             (change, leavesOut) -> hosts().forEach(host -> host.checkHeld(change, leavesOut)));
     this.servers = new SimulatedZooKeeper(simulation);
     this.leases = new LeaseRenewalTracker(simulation, servers, this::renewed);
-    this.moments = new FaultTriggers(simulation);
+    this.moments = new SimulationFaultTriggers(simulation);
     this.faults = new SimulationFaultInjector(this);
   }
 
@@ -152,7 +152,7 @@ final class SimulatedCluster {
     return oracle;
   }
 
-  List<SharedDisk> disks() {
+  List<SimulatedSharedDisk> disks() {
     return disks;
   }
 
@@ -191,7 +191,7 @@ final class SimulatedCluster {
     return leases;
   }
 
-  FaultTriggers moments() {
+  SimulationFaultTriggers moments() {
     return moments;
   }
 
@@ -253,13 +253,13 @@ final class SimulatedCluster {
     trace.log("FAULT: all hosts and disks lose power");
     powerCuts++;
     hosts.forEach(SimulatedHost::kill);
-    Map<SharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
-    for (SharedDisk disk : disks) {
+    Map<SimulatedSharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
+    for (SimulatedSharedDisk disk : disks) {
       if (bitmaps.isInSync(disk)) {
         doubtful.put(disk, disk.storage().doubtfulSectors());
       }
     }
-    disks.forEach(SharedDisk::powerCut);
+    disks.forEach(SimulatedSharedDisk::powerCut);
     oracle.lostPower();
     disputed.forEach(SectorLinearizabilityChecker::powerCut);
     doubtful.forEach(this::recordLossDespiteFlush);
@@ -271,7 +271,7 @@ final class SimulatedCluster {
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other nodes. The node that saw the failure could not notify the others before the power cut. The sectors are lost as if the disk had acknowledged a flush without performing it.
    */
-  private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
+  private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
       int number = (int) (sector - DATA / 512);
       if (number >= 0 && number < this.sectors) {
@@ -294,11 +294,11 @@ final class SimulatedCluster {
     }
     long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.ROOM : 0);
     for (int i = 0; i < all; i++) {
-      disks.add(new SharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
+      disks.add(new SimulatedSharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
     }
     latencies(profile.pace().diskMicros(), profile.pace().serverMicros());
     disks.forEach(disk -> disk.onChange(range -> changed(disk, range)));
-    List<SimDisk> storage = disks.stream().limit(members).map(SharedDisk::storage).toList();
+    List<SimDisk> storage = disks.stream().limit(members).map(SimulatedSharedDisk::storage).toList();
     int size = checksums.isPresent() ? ARRAY_SECTORS : 0;
     var request =
         new ArrayCreation.Request(
@@ -344,7 +344,7 @@ final class SimulatedCluster {
     }
   }
 
-  private void changed(SharedDisk disk, SectorRange range) {
+  private void changed(SimulatedSharedDisk disk, SectorRange range) {
     bitmaps.changed(disk, range);
     checksums.ifPresent(check -> check.changed(disk, range));
   }
@@ -354,7 +354,7 @@ final class SimulatedCluster {
     servers.latency(Duration.ofNanos(25L * serverMicros), Duration.ofNanos(1000L * serverMicros));
   }
 
-  private static void clearBitsOften(SharedDisk disk) {
+  private static void clearBitsOften(SimulatedSharedDisk disk) {
     SimDisk storage = disk.storage();
     for (int at = 4096; at < storage.sizeBytes(); at += 4096) {
       byte[] block = storage.peek(at, 512);
@@ -407,7 +407,7 @@ final class SimulatedCluster {
         () -> clients.stream().allMatch(SimulatedClient::isIdle));
     await("all members are in sync again", this::isInSyncOnAllNodes);
     checkMembers();
-    if (disks.stream().noneMatch(SharedDisk::hasEverFailed)) {
+    if (disks.stream().noneMatch(SimulatedSharedDisk::hasEverFailed)) {
       await("all bits are clear", bitmaps::areClear);
       if (checksums.isPresent()) {
         checksums.get().end(faults);
@@ -452,7 +452,7 @@ final class SimulatedCluster {
   private void checkMembers() {
     byte[] first = new byte[ARRAY_SECTORS * 512];
     var held = new BitSet();
-    for (SharedDisk disk : disks.stream().filter(bitmaps::isInSync).toList()) {
+    for (SimulatedSharedDisk disk : disks.stream().filter(bitmaps::isInSync).toList()) {
       byte[] data = data(disk);
       for (SectorRange part : bitmaps.held(disk, 0, ARRAY_SECTORS)) {
         for (int sector = (int) part.start(); sector < part.end(); sector++) {
@@ -483,7 +483,7 @@ final class SimulatedCluster {
     oracle.check(first, least);
   }
 
-  private static byte[] data(SharedDisk disk) {
+  private static byte[] data(SimulatedSharedDisk disk) {
     SimDisk storage = disk.storage();
     long dataOffset =
         java.nio.ByteBuffer.wrap(storage.peek(4096, 256))

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.Optional;
 
 /** A disk locator that finds and opens the simulated disks for one node's automatic re-add. */
-record SimulatedDiskLocator(List<SharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
+record SimulatedDiskLocator(List<SimulatedSharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
     implements DiskLocator {
   @Override
   public Optional<DiskId> probe(DiskId wanted) {
@@ -21,7 +21,7 @@ record SimulatedDiskLocator(List<SharedDisk> disks, SimulatedHost.Life node, Clu
         .findFirst();
   }
 
-  private static Optional<DiskId> identify(SharedDisk disk) {
+  private static Optional<DiskId> identify(SimulatedSharedDisk disk) {
     try {
       return MemberMetadata.readSuperblock(disk.storage())
           .examinable()
@@ -33,7 +33,7 @@ record SimulatedDiskLocator(List<SharedDisk> disks, SimulatedHost.Life node, Clu
 
   @Override
   public void open(String name, DiskLocator.Action action) throws IOException {
-    SharedDisk disk =
+    SimulatedSharedDisk disk =
         disks.stream().filter(one -> one.name().equals(name)).findFirst().orElseThrow();
     array.admit(node.open(disk), action);
   }

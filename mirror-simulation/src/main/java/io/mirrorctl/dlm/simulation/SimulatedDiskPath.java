@@ -29,7 +29,7 @@ import org.jspecify.annotations.Nullable;
 
 /** The path from one incarnation of a simulated node to a disk that the node has open. */
 final class SimulatedDiskPath implements VolatileCacheDevice {
-  private final SharedDisk disk;
+  private final SimulatedSharedDisk disk;
   private final NodeIncarnation life;
   private final boolean isShortcut;
   private final Optional<SimulatedDiskServerSessions> sessions;
@@ -47,7 +47,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     SimulatedNode process();
 
     /** Called before a request is submitted. Throws if the request is not allowed. */
-    void submits(String what, SharedDisk disk, long offset, long length);
+    void submits(String what, SimulatedSharedDisk disk, long offset, long length);
 
     /** Returns whether a request that has not yet reached the disk is lost. */
     boolean getsLost();
@@ -62,31 +62,31 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isOut();
 
     /** Returns whether a request accesses client data on a member. */
-    boolean isData(String what, SharedDisk disk, long offset, long length);
+    boolean isData(String what, SimulatedSharedDisk disk, long offset, long length);
 
     /**
      * Registers a request as in flight. The request may take effect at any time until the returned action is run.
      * @param since the time at which the node began to wait for the response
      * @param changes the sectors of the disk that the request may modify
      */
-    Runnable inFlight(SharedDisk disk, long since, SectorRange changes, boolean isData);
+    Runnable inFlight(SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData);
 
     /** Runs the request when it reaches the disk. */
-    void sends(SharedDisk disk, Runnable request);
+    void sends(SimulatedSharedDisk disk, Runnable request);
 
     /** Returns whether disks are accessed through disk servers. */
     boolean isRemote();
 
     /** Returns whether the node is connected to the disk's server. */
-    boolean isConnectedTo(SharedDisk disk);
+    boolean isConnectedTo(SimulatedSharedDisk disk);
 
     /**
      * Returns the simulated server sessions for a new path to the disk. The result is empty if the disk's server cannot terminate sessions.
      */
-    Optional<SimulatedDiskServerSessions> sessionsWith(SharedDisk disk);
+    Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk);
 
     /** Returns whether the disk is unreachable from this node. */
-    boolean isCutFrom(SharedDisk disk);
+    boolean isCutFrom(SimulatedSharedDisk disk);
 
     /** Returns whether the next request can be started without a thread. */
     boolean takesStarts();
@@ -109,17 +109,17 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   /**
    * Returns a path to a disk that an operator is adding. Reads through the path count as probes, not as member reads, until the node first writes to the disk.
    */
-  static SimulatedDiskPath incoming(SharedDisk disk, NodeIncarnation life) {
+  static SimulatedDiskPath incoming(SimulatedSharedDisk disk, NodeIncarnation life) {
     var path = new SimulatedDiskPath(disk, life, false);
     path.isOnlyProbed = true;
     return path;
   }
 
-  SimulatedDiskPath(SharedDisk disk, NodeIncarnation life) {
+  SimulatedDiskPath(SimulatedSharedDisk disk, NodeIncarnation life) {
     this(disk, life, false);
   }
 
-  private SimulatedDiskPath(SharedDisk disk, NodeIncarnation life, boolean isShortcut) {
+  private SimulatedDiskPath(SimulatedSharedDisk disk, NodeIncarnation life, boolean isShortcut) {
     this.disk = disk;
     this.life = life;
     this.isShortcut = isShortcut;
@@ -143,7 +143,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
    * @return whether the node accepts that disk as the expected disk
    * @throws IOException if the disk's identity cannot be determined
    */
-  boolean admits(SharedDisk found) throws IOException {
+  boolean admits(SimulatedSharedDisk found) throws IOException {
     var visit = new SimulatedDiskPath(found, life, true);
     visit.isOnlyProbed = true;
     try {
@@ -190,7 +190,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   @Override
   public void acknowledgeLoss() {}
 
-  private void run(String what, long offset, long length, SharedDisk.Effect effect)
+  private void run(String what, long offset, long length, SimulatedSharedDisk.Effect effect)
       throws IOException {
     if (closed) {
       throw new DeviceException(IoFailure.CLOSED, name() + " is closed");
@@ -234,8 +234,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
       String what,
       long offset,
       long length,
-      SharedDisk.Effect effect,
-      SharedDisk.ResultCallback answer) {
+      SimulatedSharedDisk.Effect effect,
+      SimulatedSharedDisk.ResultCallback answer) {
     life.submits(what, disk, offset, length);
     if (life.isCutFrom(disk)
         || sessions.filter(SimulatedDiskServerSessions::isAbandoned).isPresent()) {
@@ -250,7 +250,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
             ? SectorRange.coveringBytes(offset, length)
             : new SectorRange(0, 0);
     Runnable returned = life.inFlight(disk, since, changes, isData);
-    SharedDisk.ResultCallback end =
+    SimulatedSharedDisk.ResultCallback end =
         failure -> {
           returned.run();
           life.process().inProcess(() -> answer.with(failure));
@@ -309,7 +309,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
       String what,
       long offset,
       int length,
-      SharedDisk.Effect effect) {
+      SimulatedSharedDisk.Effect effect) {
     if (closed || !life.takesStarts()) {
       return false;
     }

@@ -22,7 +22,7 @@ import java.util.UUID;
 final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);
 
-  private final SharedDisk disk;
+  private final SimulatedSharedDisk disk;
   private final HostConnectivity ways;
   private final Env env;
   private final Simulation simulation;
@@ -32,7 +32,7 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private Optional<LostSession> abandoned = Optional.empty();
 
   SimulatedDiskServerSessions(
-      SharedDisk disk, HostConnectivity ways, Env env, Simulation simulation) {
+      SimulatedSharedDisk disk, HostConnectivity ways, Env env, Simulation simulation) {
     this.disk = disk;
     this.ways = ways;
     this.env = env;
@@ -42,17 +42,17 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   }
 
   /** A request on this path. Only the first response to the request is delivered. */
-  final class Request implements SharedDisk.ResultCallback {
+  final class Request implements SimulatedSharedDisk.ResultCallback {
     private final boolean wasSent = ways.isConnected(disk);
     private final SectorRange changes;
-    private final SharedDisk.ResultCallback answer;
+    private final SimulatedSharedDisk.ResultCallback answer;
 
     /**
      * Creates a request.
      *
      * @param changes the sectors that it may modify
      */
-    Request(SectorRange changes, SharedDisk.ResultCallback answer) {
+    Request(SectorRange changes, SimulatedSharedDisk.ResultCallback answer) {
       this.changes = changes;
       this.answer = answer;
       waiting.add(this);

@@ -18,7 +18,7 @@ import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -85,7 +85,7 @@ final class SimulatedHost {
   private boolean runs;
 
   /** If set, the current process starts the array from this disk alone, with {@code --run}. */
-  private @Nullable SharedDisk onlyDisk;
+  private @Nullable SimulatedSharedDisk onlyDisk;
 
   private @Nullable String refusal;
   private final LocalInSyncRecordStore witness = new SimulatedInSyncRecordStore();
@@ -156,7 +156,7 @@ final class SimulatedHost {
   }
 
   /** Restarts the killed process, which then starts the array from the given disk alone. */
-  void restartWithOnly(SharedDisk disk) {
+  void restartWithOnly(SimulatedSharedDisk disk) {
     restart();
     onlyDisk = disk;
   }
@@ -271,7 +271,7 @@ final class SimulatedHost {
   }
 
   /** Checks that a change of the member set waits for all I/O, except I/O to excluded members. */
-  void checkHeld(String change, Predicate<SharedDisk> leavesOut) {
+  void checkHeld(String change, Predicate<SimulatedSharedDisk> leavesOut) {
     if (life.isEmpty() || life.get().isOut()) {
       return;
     }
@@ -315,11 +315,11 @@ final class SimulatedHost {
 
   /** A request in flight that reads or writes client data. */
   private static final class Data {
-    private final SharedDisk disk;
+    private final SimulatedSharedDisk disk;
     private final long since;
     private final SectorRange changes;
 
-    Data(SharedDisk disk, long since, SectorRange changes) {
+    Data(SimulatedSharedDisk disk, long since, SectorRange changes) {
       this.disk = disk;
       this.since = since;
       this.changes = changes;
@@ -466,7 +466,7 @@ final class SimulatedHost {
       return node.membership().lease().isValid();
     }
 
-    BlockDevice open(SharedDisk disk) {
+    BlockDevice open(SimulatedSharedDisk disk) {
       return SimulatedDiskPath.incoming(disk, this);
     }
 
@@ -521,7 +521,7 @@ final class SimulatedHost {
     }
 
     @Override
-    public void submits(String what, SharedDisk disk, long offset, long length) {
+    public void submits(String what, SimulatedSharedDisk disk, long offset, long length) {
       Lease lease = node.membership().lease();
       // A thrown exception would look like a disk error.
       if (!lease.isValid() || world.leases().isOver(session, lease.length())) {
@@ -547,7 +547,7 @@ final class SimulatedHost {
               SimulatedHost.this, what, length, offset, disk.name());
     }
 
-    private Moment moment(String what, SharedDisk disk, long offset, long length) {
+    private Moment moment(String what, SimulatedSharedDisk disk, long offset, long length) {
       if (what.equals("read") || what.equals("flush")) {
         return Moment.REQUEST;
       }
@@ -601,7 +601,7 @@ final class SimulatedHost {
     }
 
     @Override
-    public boolean isData(String what, SharedDisk disk, long offset, long length) {
+    public boolean isData(String what, SimulatedSharedDisk disk, long offset, long length) {
       return offset >= SimulatedCluster.DATA
           && offset < SimulatedCluster.DATA + 512L * SimulatedCluster.ARRAY_SECTORS
           && length > 0
@@ -612,7 +612,7 @@ final class SimulatedHost {
     /**
      * Returns whether a request is a probe that looks for another array's superblock or for the label of a redo area. A node sends these probes before it joins the array or re-adds a disk. Other nodes are allowed to change the members during a probe. The probing node relies on the result only when the members can no longer change.
      */
-    private boolean isProbe(String what, SharedDisk disk, long offset, long length) {
+    private boolean isProbe(String what, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))
           && what.equals("read")
           && offset >= SimulatedCluster.LAST_SUPERBLOCK
@@ -620,7 +620,7 @@ final class SimulatedHost {
     }
 
     @Override
-    public Runnable inFlight(SharedDisk disk, long since, SectorRange changes, boolean isData) {
+    public Runnable inFlight(SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData) {
       var request = new Data(disk, since, changes);
       inFlight++;
       if (isData) {
@@ -641,24 +641,24 @@ final class SimulatedHost {
     }
 
     @Override
-    public Optional<SimulatedDiskServerSessions> sessionsWith(SharedDisk disk) {
+    public Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk) {
       return world.profile().faults().contains(SimulatedFaultType.CUT_WAY)
           ? Optional.of(new SimulatedDiskServerSessions(disk, ways, env, world.simulation()))
           : Optional.empty();
     }
 
     @Override
-    public boolean isConnectedTo(SharedDisk disk) {
+    public boolean isConnectedTo(SimulatedSharedDisk disk) {
       return ways.isConnected(disk);
     }
 
     @Override
-    public boolean isCutFrom(SharedDisk disk) {
+    public boolean isCutFrom(SimulatedSharedDisk disk) {
       return ways.isCut(disk);
     }
 
     @Override
-    public void sends(SharedDisk disk, Runnable request) {
+    public void sends(SimulatedSharedDisk disk, Runnable request) {
       ways.deliver(disk, request);
     }
 

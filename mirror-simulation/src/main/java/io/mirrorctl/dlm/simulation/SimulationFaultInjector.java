@@ -12,7 +12,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -273,26 +273,26 @@ final class SimulationFaultInjector {
     scheduleRecovery(() -> host.want(true));
   }
 
-  private void slow(SharedDisk disk) {
+  private void slow(SimulatedSharedDisk disk) {
     int times = 2 + random.nextInt(100);
     world.trace().log("FAULT: %s is %d times slower", disk.name(), times);
     disk.slow(times);
     later(disk::heal);
   }
 
-  private void hang(SharedDisk disk, Duration time) {
+  private void hang(SimulatedSharedDisk disk, Duration time) {
     world.trace().log("FAULT: %s hangs", disk.name());
     disk.hang();
     simulation.after(time, disk::heal);
   }
 
-  private void breakDisk(SharedDisk disk) {
+  private void breakDisk(SimulatedSharedDisk disk) {
     world.trace().log("FAULT: %s is gone", disk.name());
     disk.fail(SimFault.everything(IoFailure.GONE));
     later(disk::heal);
   }
 
-  private void outage(SharedDisk disk) {
+  private void outage(SimulatedSharedDisk disk) {
     if (random.nextInt(4) == 0) {
       world.trace().log("FAULT: %s is full", disk.name());
       disk.fail(
@@ -317,13 +317,13 @@ final class SimulationFaultInjector {
     }
   }
 
-  private void badSectors(SharedDisk disk) {
+  private void badSectors(SimulatedSharedDisk disk) {
     Moment moment = any(world.profile().moments());
     world.trace().log("FAULT: %s has bad sectors at the next %s", disk.name(), moment);
     world.moments().await(Optional.empty(), moment, 1 + random.nextInt(4), _ -> spoil(disk));
   }
 
-  private void weaken(SharedDisk disk, long sector) {
+  private void weaken(SimulatedSharedDisk disk, long sector) {
     world
         .trace()
         .log("FAULT: %s is very slow for some writes from sector %d onward", disk.name(), sector);
@@ -331,7 +331,7 @@ final class SimulationFaultInjector {
     simulation.after(Duration.ofSeconds(5), disk::heal);
   }
 
-  private void spoil(SharedDisk disk) {
+  private void spoil(SimulatedSharedDisk disk) {
     long first =
         SimulatedCluster.DATA / 512 + busySector() + random.nextInt(3 * SimulatedCluster.CLIENTS);
     var range = new SectorRange(first, first + 1 + random.nextInt(16));
@@ -417,17 +417,17 @@ final class SimulationFaultInjector {
               world.trace().log("all disks %s", what);
               List<SimFault> same = faults.get();
               world.disks().forEach(disk -> same.forEach(disk::fail));
-              simulation.after(time, () -> world.disks().forEach(SharedDisk::heal));
+              simulation.after(time, () -> world.disks().forEach(SimulatedSharedDisk::heal));
             });
   }
 
-  private void losePath(SimulatedHost host, SharedDisk disk) {
+  private void losePath(SimulatedHost host, SimulatedSharedDisk disk) {
     world.trace().log("FAULT: %s cannot reach %s", host.toString(), disk.name());
     host.ways().cut(disk);
     later(() -> host.ways().restore(disk));
   }
 
-  private void clogPath(SimulatedHost host, SharedDisk disk) {
+  private void clogPath(SimulatedHost host, SimulatedSharedDisk disk) {
     world.trace().log("FAULT: %s waits for %s", host.toString(), disk.name());
     host.ways().clog(disk);
     simulation.after(
@@ -435,7 +435,7 @@ final class SimulationFaultInjector {
   }
 
   /** Interrupts the path from a host to a disk, usually for longer than the disk timeout. */
-  private void loseWay(SimulatedHost host, SharedDisk disk) {
+  private void loseWay(SimulatedHost host, SimulatedSharedDisk disk) {
     world.trace().log("FAULT: %s loses its path to %s", host.toString(), disk.name());
     host.ways().clog(disk);
     simulation.after(
@@ -448,7 +448,7 @@ final class SimulationFaultInjector {
    * Disconnects the host from the disk. Occasionally, this method instead disconnects the host from
    * all disks, or all hosts from the disk.
    */
-  private void cutWays(SimulatedHost host, SharedDisk disk) {
+  private void cutWays(SimulatedHost host, SimulatedSharedDisk disk) {
     int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
     switch (random.nextInt(6)) {
       case 0 -> world.disks().forEach(each -> cutWay(host, each, millis));
@@ -457,7 +457,7 @@ final class SimulationFaultInjector {
     }
   }
 
-  private void cutWay(SimulatedHost host, SharedDisk disk, int leastMillis) {
+  private void cutWay(SimulatedHost host, SimulatedSharedDisk disk, int leastMillis) {
     world.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
     HostConnectivity ways = host.ways();
     ways.clog(disk);
@@ -579,7 +579,7 @@ final class SimulationFaultInjector {
         array -> {
           List<String> known =
               array.array().status().members().stream().map(MemberStatus::disk).toList();
-          Optional<SharedDisk> free =
+          Optional<SimulatedSharedDisk> free =
               world.disks().stream().filter(disk -> !known.contains(disk.name())).findFirst();
           if (free.isPresent()) {
             command.run(array, host.life().orElseThrow().open(free.get()));
@@ -619,7 +619,7 @@ final class SimulationFaultInjector {
   void heal() {
     world.moments().end();
     world.servers().start();
-    world.disks().forEach(SharedDisk::heal);
+    world.disks().forEach(SimulatedSharedDisk::heal);
     for (SimulatedHost host : world.hosts()) {
       host.want(true);
       host.process().restore();

@@ -9,7 +9,7 @@ import static io.mirrorctl.dlm.simulation.SimulatedFaultType.SWITCH_CHECKSUMS;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
-import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;

@@ -31,26 +31,26 @@ final class SwappedDiskFault {
 
   private final SimulatedCluster world;
   private final Simulation simulation;
-  private final SharedDisk member;
-  private final SharedDisk other;
+  private final SimulatedSharedDisk member;
+  private final SimulatedSharedDisk other;
   private final byte[] before;
   private final boolean isOlderState;
-  private Optional<SharedDisk> half = Optional.empty();
+  private Optional<SimulatedSharedDisk> half = Optional.empty();
 
-  SwappedDiskFault(SimulatedCluster world, SharedDisk member) {
+  SwappedDiskFault(SimulatedCluster world, SimulatedSharedDisk member) {
     this.world = world;
     this.simulation = world.simulation();
     this.member = member;
     this.before = content(member);
     int bytes = before.length;
-    this.other = new SharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
+    this.other = new SimulatedSharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
     int kind = simulation.random().nextInt(4);
     this.isOlderState = kind == 3;
     switch (kind) {
       case 0 -> {} // The other disk is blank.
       case 1 -> makeArray(other.storage(), new SimDisk("its other half", bytes));
       case 2 -> {
-        List<SharedDisk> others =
+        List<SimulatedSharedDisk> others =
             world.disks().stream().filter(disk -> !disk.equals(member)).toList();
         half = Optional.of(others.get(simulation.random().nextInt(others.size())));
       }
@@ -59,7 +59,7 @@ final class SwappedDiskFault {
     other.latency(500);
   }
 
-  private static byte[] content(SharedDisk disk) {
+  private static byte[] content(SimulatedSharedDisk disk) {
     return disk.storage().peek(0, (int) disk.storage().sizeBytes());
   }
 

@@ -216,9 +216,9 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    Optional<CreateStartOption> starter =
+    Optional<StartAfterCreateOption> starter =
         start
-            ? Optional.of(CreateStartOption.prepare(node(), array(name), console))
+            ? Optional.of(StartAfterCreateOption.prepare(node(), array(name), console))
             : Optional.empty();
     starter.ifPresent(this::adoptCluster);
     BitmapKind kind = bitmapKind();
@@ -307,7 +307,7 @@ public final class CreateCommand extends DiskSubcommand {
    * Makes the new array clustered if the node is in a cluster, unless another bitmap type was
    * requested.
    */
-  private void adoptCluster(CreateStartOption starter) {
+  private void adoptCluster(StartAfterCreateOption starter) {
     Optional<String> ofNode = starter.topology().cluster();
     if (cluster != null && !ofNode.equals(Optional.of(cluster))) {
       throw usage(

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.ResyncOwner;
+import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
@@ -143,7 +143,7 @@ public final class ArrayStatusReportBuilder {
   }
 
   /** Returns the sync state for a copy or check that another node performs. */
-  static SyncState syncElsewhere(ArrayStatus status, ResyncOwner.Work work, String node) {
+  static SyncState syncElsewhere(ArrayStatus status, ResyncLockHolder.Work work, String node) {
     String action =
         switch (work) {
           case COPY -> isRebuilding(status) ? "recovery" : "resync";

@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -35,7 +35,7 @@ public final class AtRiskMemberMonitor {
 
   private final String name;
   private final MirrorArray array;
-  private final Map<BlockDevice, PathMonitor> monitors = new ConcurrentHashMap<>();
+  private final Map<BlockDevice, DiskPathCheckCache> monitors = new ConcurrentHashMap<>();
 
   AtRiskMemberMonitor(String name, MirrorArray array) {
     this.name = name;
@@ -51,7 +51,7 @@ public final class AtRiskMemberMonitor {
             .toList();
     monitors.keySet().retainAll(disks);
     for (BlockDevice disk : disks) {
-      PathMonitor monitor = monitors.computeIfAbsent(disk, PathMonitor::new);
+      DiskPathCheckCache monitor = monitors.computeIfAbsent(disk, DiskPathCheckCache::new);
       env.ioWhenPossible(() -> {
         if (monitor.poll()) {
           publish(disk.name(), events);

@@ -10,7 +10,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
-import io.mirrorctl.dlm.cluster.PathLossReason;
+import io.mirrorctl.dlm.cluster.DiskPathLossReason;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -374,7 +374,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Handles an array that this node has abandoned. The array's export is removed until its disks
    * respond again.
    */
-  private void lost(RunningArray array, PathLossReason why) {
+  private void lost(RunningArray array, DiskPathLossReason why) {
     Optional<String> node =
         why.reachedBy().isPresent()
             ? Optional.of(

@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.cluster.ResyncOwner;
+import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
@@ -53,7 +53,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
    * short timeout.
    */
   public Map<RunningArray, Optional<SyncState>> syncs(Collection<RunningArray> arrays) {
-    Map<RunningArray, Future<Optional<ResyncOwner>>> queries = new LinkedHashMap<>();
+    Map<RunningArray, Future<Optional<ResyncLockHolder>>> queries = new LinkedHashMap<>();
     arrays.forEach(array ->
         queries.put(
             array,
@@ -84,7 +84,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
     }
   }
 
-  private static CompletableFuture<Optional<ResyncOwner>> copier(RunningArray array) {
+  private static CompletableFuture<Optional<ResyncLockHolder>> copier(RunningArray array) {
     return array
         .shared()
         .filter(ClusterArray::isInUseElsewhere)
@@ -96,7 +96,7 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
     return syncElsewhere(array, copier(array));
   }
 
-  private Optional<SyncState> syncElsewhere(RunningArray array, Future<Optional<ResyncOwner>> query)
+  private Optional<SyncState> syncElsewhere(RunningArray array, Future<Optional<ResyncLockHolder>> query)
       throws IOException {
     return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
         .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())

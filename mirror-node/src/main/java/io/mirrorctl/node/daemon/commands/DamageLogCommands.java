@@ -12,7 +12,7 @@ import io.mirrorctl.node.daemon.DamageReport.Kind;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
-import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.control.ControlServer;
@@ -64,9 +64,9 @@ record DamageLogCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCom
           array.name() + " was assembled read-only; stop it and assemble it without --readonly");
     }
     array.mirror().damage().acknowledge();
-    Optional<Path> directory = DiscardedDataFileStore.directory(config, array);
+    Optional<Path> directory = OverwrittenCopyFileStore.directory(config, array);
     if (directory.isPresent()) {
-      DiscardedDataFileStore.delete(directory.get());
+      OverwrittenCopyFileStore.delete(directory.get());
     }
   }
 
@@ -86,7 +86,7 @@ record DamageLogCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCom
             .toList(),
         wrongBlocks,
         findings.checkPosition() * SectorRange.SECTOR_BYTES,
-        DiscardedDataFileStore.directory(config, array)
+        OverwrittenCopyFileStore.directory(config, array)
             .filter(Files::isDirectory)
             .map(Path::toString));
   }

@@ -175,7 +175,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Locks r -> insight.locks(r.array());
       case NodeRequest.Why r -> insight.why(r.array());
       case NodeRequest.Eject r ->
-          new Outcome(new NodeRemoval(membership(), iscsi.targets()).eject(r));
+          new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).eject(r));
       case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
       case NodeRequest.RequireFencing r ->
           new Outcome(membership().operations().requireFencing(r.required()));
@@ -193,7 +193,7 @@ public final class NodeRequestDispatcher {
           new Outcome(iscsi.targets().operations().headOperations().prefer(r.array(), r.node()));
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
       case NodeRequest.ForgetHead r ->
-          new Outcome(new NodeRemoval(membership(), iscsi.targets()).forget(r.node()));
+          new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).forget(r.node()));
       case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
     };
   }

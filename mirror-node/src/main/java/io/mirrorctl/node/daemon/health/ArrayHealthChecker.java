@@ -68,7 +68,7 @@ final class ArrayHealthChecker {
       return;
     }
     ArrayStatus status = array.status();
-    RedundancyCheck.find(array, status, out);
+    RedundancyHealthCheck.find(array, status, out);
     members.find(status, out);
     findDamage(out);
     array

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.daemon.Health;
@@ -22,7 +22,7 @@ import java.util.stream.Stream;
 public final class DiskServerHealth implements AutoCloseable {
   private final String name;
   private final Env env;
-  private final PathMonitor path;
+  private final DiskPathCheckCache path;
   private final AsyncProbeResultCache<HostDiskSpaceAndCertExpiry> resources;
   private final HealthProblemTracker tracker;
   private final List<Future<?>> timers;
@@ -31,7 +31,7 @@ public final class DiskServerHealth implements AutoCloseable {
   public DiskServerHealth(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
     this.name = disk.name();
     this.env = env;
-    this.path = new PathMonitor(disk);
+    this.path = new DiskPathCheckCache(disk);
     List<Path> directories = Stream.ofNullable(stateFile.toAbsolutePath().getParent()).toList();
     List<Path> certificates =
         Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
@@ -48,9 +48,9 @@ public final class DiskServerHealth implements AutoCloseable {
             "the health of the disk server", true, Duration.ZERO, this::cycle, env);
     this.timers =
         List.of(
-            env.repeat("check the path of the disk", PathMonitor.INTERVAL, path::poll),
+            env.repeat("check the path of the disk", DiskPathCheckCache.INTERVAL, path::poll),
             env.repeat(
-                "check the health of the disk server", PathMonitor.INTERVAL, cycle::refresh));
+                "check the health of the disk server", DiskPathCheckCache.INTERVAL, cycle::refresh));
   }
 
   private boolean cycle() {

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -110,7 +110,7 @@ final class MemberDiskHealthCheck {
     return new AsyncProbeResultCache<>(
         disk.name(),
         new Inspection(Optional.empty(), HostDiskSpaceAndCertExpiry.UNKNOWN),
-        PathMonitor.INTERVAL,
+        DiskPathCheckCache.INTERVAL,
         () ->
             new Inspection(
                 disk.isRemote() ? Optional.empty() : disk.trouble(),

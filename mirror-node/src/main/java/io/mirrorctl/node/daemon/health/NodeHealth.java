@@ -53,7 +53,7 @@ public final class NodeHealth implements AutoCloseable {
   private final HealthProblemTracker tracker;
   private final Map<RunningArray, ArrayHealthChecker> checks = new ConcurrentHashMap<>();
   private final AsyncProbeResultCache<Optional<ClusterSnapshot>> cluster;
-  private final AsyncProbeResultCache<IscsiCheck> targets;
+  private final AsyncProbeResultCache<IscsiHealthCheck> targets;
   private final AsyncProbeResultCache<HostDiskSpaceAndCertExpiry> resources;
   private final AsyncProbeResultCache<List<HealthFinding>> ensemble;
   private final AsyncProbeResultCache<ClusterHealthExchange.Others> others;
@@ -83,12 +83,12 @@ public final class NodeHealth implements AutoCloseable {
             () ->
                 membership.isPresent()
                     ? Optional.of(
-                        ClusterCheck.withDepartingPeers(membership.get().snapshot(), cluster()))
+                        ClusterHealthCheck.withDepartingPeers(membership.get().snapshot(), cluster()))
                     : Optional.empty(),
             env);
     this.targets =
         new AsyncProbeResultCache<>(
-            "the iSCSI targets", IscsiCheck.NONE, Duration.ZERO, () -> IscsiCheck.of(iscsi), env);
+            "the iSCSI targets", IscsiHealthCheck.NONE, Duration.ZERO, () -> IscsiHealthCheck.of(iscsi), env);
     this.resources =
         new AsyncProbeResultCache<>(
             "free space and certificates",
@@ -105,10 +105,10 @@ public final class NodeHealth implements AutoCloseable {
             .flatMap(ClusterConfig::servers)
             .filter(options -> options.connectString().contains(","))
             .isPresent();
-    Optional<EnsembleCheck> servers =
+    Optional<ZooKeeperHealthCheck> servers =
         membership
             .filter(_ -> hasSeveralServers)
-            .map(member -> new EnsembleCheck(member::probeZooKeeper, env));
+            .map(member -> new ZooKeeperHealthCheck(member::probeZooKeeper, env));
     this.ensemble =
         new AsyncProbeResultCache<>(
             "the ZooKeeper servers",
@@ -227,10 +227,10 @@ public final class NodeHealth implements AutoCloseable {
         .toList();
   }
 
-  private Optional<ClusterCheck> clusterCheck() {
+  private Optional<ClusterHealthCheck> clusterCheck() {
     boolean shares =
         !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(OfflineArray::shared);
-    return cluster.latest().map(look -> new ClusterCheck(name, look, awayNodes(), shares));
+    return cluster.latest().map(look -> new ClusterHealthCheck(name, look, awayNodes(), shares));
   }
 
   private ArrayHealthChecker checkOf(RunningArray array) {
@@ -242,7 +242,7 @@ public final class NodeHealth implements AutoCloseable {
   private List<HealthFinding> find() {
     List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
-    Optional<ClusterCheck> membership = clusterCheck();
+    Optional<ClusterHealthCheck> membership = clusterCheck();
     membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
     List<DiskSpaceAndCertExpiryCheck.Source> hosts = new ArrayList<>();
@@ -251,7 +251,7 @@ public final class NodeHealth implements AutoCloseable {
     for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
         ArrayHealthChecker check = checkOf(array);
-        check.find(membership.flatMap(ClusterCheck::delay), found::add);
+        check.find(membership.flatMap(ClusterHealthCheck::delay), found::add);
         check.members().resources().forEach(hosts::add);
       }
     }

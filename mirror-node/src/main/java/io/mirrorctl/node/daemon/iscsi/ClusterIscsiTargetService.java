@@ -57,7 +57,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
 
   private final String name;
   private final NodeTargetManager targets;
-  private final Portals portals;
+  private final IscsiPortals portals;
   private final TargetConfigApplier wanted;
   private final Optional<LinkConfig> interlink;
   private final EventFeed events;
@@ -76,7 +76,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
   ClusterIscsiTargetService(
       String name,
       NodeTargetManager targets,
-      Portals portals,
+      IscsiPortals portals,
       TargetConfigApplier wanted,
       Optional<LinkConfig> interlink,
       EventFeed events,
@@ -180,7 +180,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
 
     /** The kinds of target for which initiator requests may be in flight on this node. */
-    private final Set<Portals.Side> busy = ConcurrentHashMap.newKeySet();
+    private final Set<IscsiPortals.Side> busy = ConcurrentHashMap.newKeySet();
 
     Term(ClusterNode node) {
       this.node = node;
@@ -265,7 +265,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           tryJointly(gates);
           jointBegun.complete(null);
           // Do not retry if the previous attempt may still have requests in flight on this node.
-          isOver = busy.contains(Portals.Side.JOINT) || awaitStop(RETRY_DELAY);
+          isOver = busy.contains(IscsiPortals.Side.JOINT) || awaitStop(RETRY_DELAY);
         }
       } finally {
         jointBegun.complete(null);
@@ -288,14 +288,14 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     private void serveWithOthers(ClusterLunAdmissionManager gates) throws IOException {
-      busy.add(Portals.Side.JOINT);
+      busy.add(IscsiPortals.Side.JOINT);
       try {
         MultiHeadTargetService joint =
             targets.join(
                 gates,
                 new ClusterTargetStore(node.lockspaces()),
                 node.self().node(),
-                new PortalAccess(portals, Portals.Side.JOINT),
+                new PortalAccess(portals, IscsiPortals.Side.JOINT),
                 new InterlinkForwardingService.Setup(
                     interlink,
                     node.ensemble(),
@@ -311,7 +311,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
         }
       } finally {
         targets.leave();
-        busy.remove(Portals.Side.JOINT);
+        busy.remove(IscsiPortals.Side.JOINT);
       }
     }
 
@@ -333,7 +333,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           failed(e);
           failed = true;
         }
-        if (busy.contains(Portals.Side.SINGLE)) {
+        if (busy.contains(IscsiPortals.Side.SINGLE)) {
           over.join();
         }
         if (over.isDone()) {
@@ -388,12 +388,12 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     private void serveAlone(ClusterLunAdmissionManager gates, IscsiTargetHandoverPolicy handover)
         throws IOException {
       var shared = new ClusterTargetStore(node.lockspaces());
-      var door = new PortalAccess(portals, Portals.Side.SINGLE);
+      var door = new PortalAccess(portals, IscsiPortals.Side.SINGLE);
       try (Closer inReverse = Closer.create()) {
-        busy.add(Portals.Side.SINGLE);
+        busy.add(IscsiPortals.Side.SINGLE);
         inReverse.register(() -> {
           targets.end();
-          busy.remove(Portals.Side.SINGLE);
+          busy.remove(IscsiPortals.Side.SINGLE);
         });
         targets.begin(gates, shared, this::isHead);
         boolean isStartup = !decided.isDone();
@@ -436,7 +436,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
   }
 
-  private record PortalAccess(Portals portals, Portals.Side side)
+  private record PortalAccess(IscsiPortals portals, IscsiPortals.Side side)
       implements NodeTargetManager.PortalControl {
     @Override
     public void open(Consumer<List<Endpoint>> shows) throws IOException {

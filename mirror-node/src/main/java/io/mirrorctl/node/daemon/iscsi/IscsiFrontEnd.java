@@ -54,7 +54,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   private final Optional<NodeTargetManager> targets;
 
   private final Optional<ClusterTargetWatcher> news;
-  private final Optional<Portals> portals;
+  private final Optional<IscsiPortals> portals;
   private final Optional<TargetConfigApplier> wanted;
   private volatile @Nullable ClusterIscsiTargetService head;
 
@@ -83,7 +83,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     this.portals =
         targets
             .filter(_ -> !config.portals().isEmpty())
-            .map(all -> new Portals(config, node.allowed(), all, env));
+            .map(all -> new IscsiPortals(config, node.allowed(), all, env));
     this.wanted = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
   }
 
@@ -194,7 +194,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
       head = next;
       next.begin(membership.get().node(), unwanted);
     } else if (portals.isPresent()) {
-      portals.get().open(Portals.Side.SINGLE, targets.orElseThrow()::servedAt);
+      portals.get().open(IscsiPortals.Side.SINGLE, targets.orElseThrow()::servedAt);
     }
   }
 
@@ -283,15 +283,15 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     return known().map(TargetRegistry::headsWithoutAddress).orElse(List.of());
   }
 
-  /** Returns the addresses of the portals; see {@link Portals#addresses}. */
+  /** Returns the addresses of the portals; see {@link IscsiPortals#addresses}. */
   @Override
   public List<Endpoint> addresses() {
-    return portals.map(Portals::addresses).orElse(List.of());
+    return portals.map(IscsiPortals::addresses).orElse(List.of());
   }
 
-  /** Returns the traffic counters by target; see {@link Portals#traffic}. */
+  /** Returns the traffic counters by target; see {@link IscsiPortals#traffic}. */
   public Map<String, TargetTraffic> traffic() {
-    return portals.map(Portals::traffic).orElse(Map.of());
+    return portals.map(IscsiPortals::traffic).orElse(Map.of());
   }
 
   /**

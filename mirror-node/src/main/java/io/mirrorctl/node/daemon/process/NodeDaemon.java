@@ -24,7 +24,7 @@ import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
-import io.mirrorctl.node.daemon.arrays.DiscardedDataFileStore;
+import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
@@ -125,7 +125,7 @@ public final class NodeDaemon implements Closeable {
             env);
     var next = new RestartStateRecorder(startup, last, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, next, events, env);
-    arrays.beforeUse(array -> DiscardedDataFileStore.attach(config, array));
+    arrays.beforeUse(array -> OverwrittenCopyFileStore.attach(config, array));
     arrays.beforeUse(new AutomaticReAddStarter(config, arrays, disks, search, env)::watch);
     var looker =
         new AutoAssemblyDecision.ScanningNode(

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
-import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -108,7 +108,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
     health.start();
-    pathChecks = env.repeat("check the paths of members", PathMonitor.INTERVAL, this::checkPaths);
+    pathChecks = env.repeat("check the paths of members", DiskPathCheckCache.INTERVAL, this::checkPaths);
     serves = true;
   }
 

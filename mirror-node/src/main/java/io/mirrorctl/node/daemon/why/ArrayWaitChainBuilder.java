@@ -27,17 +27,17 @@ final class ArrayWaitChainBuilder {
    */
   private static final int MAX_DEPTH = 4;
 
-  private final WaitChainInputSnapshot.ArraySnapshot array;
+  private final BlockedIoStateSnapshot.ArraySnapshot array;
   private final NodeWaitChainBuilder node;
   private final List<ArrayLockReport.Entry> locks;
 
-  ArrayWaitChainBuilder(WaitChainInputSnapshot.ArraySnapshot array, NodeWaitChainBuilder node) {
+  ArrayWaitChainBuilder(BlockedIoStateSnapshot.ArraySnapshot array, NodeWaitChainBuilder node) {
     this.array = array;
     this.node = node;
     this.locks =
         array
             .shared()
-            .flatMap(WaitChainInputSnapshot.Shared::locks)
+            .flatMap(BlockedIoStateSnapshot.Shared::locks)
             .map(ArrayLockReport::locks)
             .orElse(List.of());
   }
@@ -89,7 +89,7 @@ final class ArrayWaitChainBuilder {
 
   private void commands(List<BlockedOperation> all) {
     Optional<String> before = Optional.empty();
-    for (WaitChainInputSnapshot.Command command : node.commandsOf(array.name())) {
+    for (BlockedIoStateSnapshot.Command command : node.commandsOf(array.name())) {
       if (isRunningScan(command)) {
         continue;
       }
@@ -108,7 +108,7 @@ final class ArrayWaitChainBuilder {
    * Returns whether the command is a check or repair that is already running. A running check or
    * repair takes a long time but is not blocked.
    */
-  private boolean isRunningScan(WaitChainInputSnapshot.Command command) {
+  private boolean isRunningScan(BlockedIoStateSnapshot.Command command) {
     return array.working().filter(action -> command.text().startsWith(action + " ")).isPresent();
   }
 
@@ -232,7 +232,7 @@ final class ArrayWaitChainBuilder {
     return array.workingCopies().stream().anyMatch(other -> !other.equals(disk));
   }
 
-  private BlockedOperation takeover(WaitChainInputSnapshot.SlotAwaitingTakeover left) {
+  private BlockedOperation takeover(BlockedIoStateSnapshot.SlotAwaitingTakeover left) {
     List<BlockedOperation> because = new ArrayList<>();
     left.trouble()
         .ifPresent(trouble ->
@@ -250,7 +250,7 @@ final class ArrayWaitChainBuilder {
   // Lock waits
 
   private List<BlockedOperation> ownWaits() {
-    int own = array.shared().map(WaitChainInputSnapshot.Shared::slot).orElse(-1);
+    int own = array.shared().map(BlockedIoStateSnapshot.Shared::slot).orElse(-1);
     return waits(lock -> lock.slot() == own);
   }
 

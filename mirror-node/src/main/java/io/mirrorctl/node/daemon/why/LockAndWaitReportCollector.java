@@ -166,12 +166,12 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
         silence = Optional.of(e.getMessage());
       }
     }
-    List<WaitChainInputSnapshot.ArraySnapshot> seen = new ArrayList<>();
+    List<BlockedIoStateSnapshot.ArraySnapshot> seen = new ArrayList<>();
     for (RunningArray array : all) {
       seen.add(source(array, cluster));
     }
     return WaitChainBuilder.of(
-        new WaitChainInputSnapshot(
+        new BlockedIoStateSnapshot(
             slots.self(),
             cluster,
             silence,
@@ -180,7 +180,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
             commands.all().stream()
                 .filter(command -> command.array.isEmpty() || isSelected(command.array.get(), name))
                 .map(command ->
-                    new WaitChainInputSnapshot.Command(
+                    new BlockedIoStateSnapshot.Command(
                         command.text,
                         command.array,
                         command.array.flatMap(this::diskWithPendingWrites),
@@ -210,9 +210,9 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
     return name.isEmpty() || name.get().equals(array);
   }
 
-  private WaitChainInputSnapshot.ArraySnapshot source(
+  private BlockedIoStateSnapshot.ArraySnapshot source(
       RunningArray array, Optional<ClusterSnapshot> cluster) {
-    return new WaitChainInputSnapshot.ArraySnapshot(
+    return new BlockedIoStateSnapshot.ArraySnapshot(
         array.name(),
         array.clients().inFlight().oldest(),
         array.mirror().waits(),
@@ -237,14 +237,14 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
         .isPresent();
   }
 
-  private Optional<WaitChainInputSnapshot.Disk> disk(String name) {
+  private Optional<BlockedIoStateSnapshot.Disk> disk(String name) {
     return arrays
         .disk(name)
         .flatMap(disk -> disk.inFlight().oldest())
-        .map(oldest -> new WaitChainInputSnapshot.Disk(name, oldest));
+        .map(oldest -> new BlockedIoStateSnapshot.Disk(name, oldest));
   }
 
-  private WaitChainInputSnapshot.Shared source(
+  private BlockedIoStateSnapshot.Shared source(
       ClusterArray array, Optional<ClusterSnapshot> cluster) {
     ClusterMembership membership = slots.membership().orElseThrow();
     boolean answers =
@@ -253,7 +253,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
             .filter(lease -> !lease.zookeeperSilent())
             .isPresent();
     Map<Integer, String> nodes = new HashMap<>();
-    List<WaitChainInputSnapshot.SlotAwaitingTakeover> gone = new ArrayList<>();
+    List<BlockedIoStateSnapshot.SlotAwaitingTakeover> gone = new ArrayList<>();
     List<SlotState> states = array.lockspace().view().slots();
     for (int slot = 0; slot < states.size(); slot++) {
       switch (states.get(slot)) {
@@ -266,12 +266,12 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
               awaitingTakeoverSince.getOrDefault(
                   new AbandonedSlot(array.name(), slot, generation), now);
           gone.add(
-              new WaitChainInputSnapshot.SlotAwaitingTakeover(
+              new BlockedIoStateSnapshot.SlotAwaitingTakeover(
                   slot, nodes.get(slot), now - since, array.takeoverFailure()));
         }
       }
     }
-    return new WaitChainInputSnapshot.Shared(
+    return new BlockedIoStateSnapshot.Shared(
         array.slot(), nodes, answers ? locks(array, membership) : Optional.empty(), gone);
   }
 

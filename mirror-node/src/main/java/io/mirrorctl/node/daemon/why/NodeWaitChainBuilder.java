@@ -10,18 +10,18 @@ import java.util.Optional;
  * Builds the wait chains that concern the node as a whole and therefore affect all its arrays; see
  * {@link WaitChainBuilder}.
  */
-record NodeWaitChainBuilder(WaitChainInputSnapshot seen) {
+record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
   String self() {
     return seen.self();
   }
 
-  List<WaitChainInputSnapshot.Command> commandsOf(String array) {
+  List<BlockedIoStateSnapshot.Command> commandsOf(String array) {
     return seen.commands().stream()
         .filter(command -> command.array().equals(Optional.of(array)))
         .toList();
   }
 
-  BlockedOperation command(WaitChainInputSnapshot.Command command, List<BlockedOperation> because) {
+  BlockedOperation command(BlockedIoStateSnapshot.Command command, List<BlockedOperation> because) {
     BlockedOperation waiter =
         BlockedOperation.of("the command " + command.text(), self() + " to execute it")
             .since(command.millis())

@@ -20,10 +20,10 @@ final class WaitChainBuilder {
    */
   static final long MIN_REPORTED_MILLIS = 1000;
 
-  private final WaitChainInputSnapshot seen;
+  private final BlockedIoStateSnapshot seen;
   private final NodeWaitChainBuilder node;
 
-  private WaitChainBuilder(WaitChainInputSnapshot seen) {
+  private WaitChainBuilder(BlockedIoStateSnapshot seen) {
     this.seen = seen;
     this.node = new NodeWaitChainBuilder(seen);
   }
@@ -32,7 +32,7 @@ final class WaitChainBuilder {
    * Returns all blocked operations. The list is empty if no operation has waited for a second or
    * longer.
    */
-  static List<BlockedOperation> of(WaitChainInputSnapshot seen) {
+  static List<BlockedOperation> of(BlockedIoStateSnapshot seen) {
     return new WaitChainBuilder(seen).all();
   }
 
@@ -93,12 +93,12 @@ final class WaitChainBuilder {
     return one.who().equals(other.who()) && one.what().equals(other.what());
   }
 
-  private boolean isOfNode(WaitChainInputSnapshot.Command command) {
+  private boolean isOfNode(BlockedIoStateSnapshot.Command command) {
     return command.array().isEmpty()
         || seen.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
   }
 
-  private List<BlockedOperation> reasons(WaitChainInputSnapshot.Command command) {
+  private List<BlockedOperation> reasons(BlockedIoStateSnapshot.Command command) {
     List<BlockedOperation> reasons = new ArrayList<>();
     command
         .disk()

@@ -116,7 +116,7 @@ class HealthProblemTrackerTest {
   @Test
   void aZooKeeperServerThatStopsServingBecomesAWarningAndIsSeenToReturn() throws IOException {
     Map<String, Boolean> serving = new HashMap<>(Map.of("a:2181", true, "b:2181", false));
-    var check = new EnsembleCheck(() -> serving, env);
+    var check = new ZooKeeperHealthCheck(() -> serving, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
     assertThat(after(Duration.ZERO, check.find().toArray(HealthFinding[]::new)))

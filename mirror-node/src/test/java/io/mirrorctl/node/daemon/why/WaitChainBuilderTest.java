@@ -97,14 +97,14 @@ class WaitChainBuilderTest {
         List.of(behind));
   }
 
-  private static WaitChainInputSnapshot.Shared shared(ArrayLockReport.Entry... locks) {
-    return new WaitChainInputSnapshot.Shared(
+  private static BlockedIoStateSnapshot.Shared shared(ArrayLockReport.Entry... locks) {
+    return new BlockedIoStateSnapshot.Shared(
         0, NODES, Optional.of(new ArrayLockReport("m", "md-x", 3, List.of(locks))), List.of());
   }
 
-  private static WaitChainInputSnapshot.ArraySnapshot array(
-      long clients, List<ArrayWait> inside, Optional<WaitChainInputSnapshot.Shared> shared) {
-    return new WaitChainInputSnapshot.ArraySnapshot(
+  private static BlockedIoStateSnapshot.ArraySnapshot array(
+      long clients, List<ArrayWait> inside, Optional<BlockedIoStateSnapshot.Shared> shared) {
+    return new BlockedIoStateSnapshot.ArraySnapshot(
         "m",
         clients == 0 ? Optional.empty() : Optional.of(new InFlightRequests.Oldest(3, clients)),
         inside,
@@ -116,21 +116,21 @@ class WaitChainBuilderTest {
         shared);
   }
 
-  private static WaitChainInputSnapshot sources(Optional<ClusterSnapshot> cluster) {
-    return new WaitChainInputSnapshot(
+  private static BlockedIoStateSnapshot sources(Optional<ClusterSnapshot> cluster) {
+    return new BlockedIoStateSnapshot(
         "n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
   }
 
-  private static WaitChainInputSnapshot sources(
+  private static BlockedIoStateSnapshot sources(
       Optional<ClusterSnapshot> cluster,
-      WaitChainInputSnapshot.ArraySnapshot array,
-      WaitChainInputSnapshot.Command... commands) {
-    return new WaitChainInputSnapshot(
+      BlockedIoStateSnapshot.ArraySnapshot array,
+      BlockedIoStateSnapshot.Command... commands) {
+    return new BlockedIoStateSnapshot(
         "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands));
   }
 
   /** Returns one line per waiter, with its causes indented below it. */
-  private static List<String> render(WaitChainInputSnapshot seen) {
+  private static List<String> render(BlockedIoStateSnapshot seen) {
     List<String> lines = new ArrayList<>();
     WaitChainBuilder.of(seen).forEach(waiter -> tell(waiter, "", lines));
     return lines;
@@ -159,7 +159,7 @@ class WaitChainBuilderTest {
                         900,
                         List.of(new ArrayWait.BitmapWritesInFlight(3, 800)),
                         Optional.of(shared(waits("token", 1, 900, "n1")))),
-                    new WaitChainInputSnapshot.Command(
+                    new BlockedIoStateSnapshot.Command(
                         "fail m /b", Optional.of("m"), Optional.empty(), 900))))
         .isEmpty();
   }
@@ -197,9 +197,9 @@ class WaitChainBuilderTest {
                     0,
                     List.of(),
                     Optional.of(shared(granted("token", 1, "EX"), waits("token", 0, 4000, "n2")))),
-                new WaitChainInputSnapshot.Command(
+                new BlockedIoStateSnapshot.Command(
                     "fail m /b", Optional.of("m"), Optional.empty(), 4100),
-                new WaitChainInputSnapshot.Command(
+                new BlockedIoStateSnapshot.Command(
                     "remove m /b", Optional.of("m"), Optional.empty(), 2000)));
 
     assertThat(told)
@@ -245,7 +245,7 @@ class WaitChainBuilderTest {
                     2000,
                     List.of(),
                     Optional.of(
-                        new WaitChainInputSnapshot.Shared(
+                        new BlockedIoStateSnapshot.Shared(
                             0, NODES, Optional.empty(), List.of())))));
 
     assertThat(told)
@@ -277,14 +277,14 @@ class WaitChainBuilderTest {
 
   @Test
   void aSlotThatIsNotTakenOverSaysWhyNot() {
-    WaitChainInputSnapshot.Shared shared =
-        new WaitChainInputSnapshot.Shared(
+    BlockedIoStateSnapshot.Shared shared =
+        new BlockedIoStateSnapshot.Shared(
             0,
             NODES,
             Optional.of(
                 new ArrayLockReport("m", "md-x", 4, List.of(waits("token", 0, 3000, "n3")))),
             List.of(
-                new WaitChainInputSnapshot.SlotAwaitingTakeover(
+                new BlockedIoStateSnapshot.SlotAwaitingTakeover(
                     1, "n2", 5000, Optional.of("disk x is away"))));
 
     assertThat(
@@ -300,14 +300,14 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskThatDoesNotAnswerIsNamedOnceBelowWhatItHoldsUp() {
-    WaitChainInputSnapshot.ArraySnapshot array =
-        new WaitChainInputSnapshot.ArraySnapshot(
+    BlockedIoStateSnapshot.ArraySnapshot array =
+        new BlockedIoStateSnapshot.ArraySnapshot(
             "m",
             Optional.of(new InFlightRequests.Oldest(2, 7000)),
             List.of(new ArrayWait.BitmapWritesInFlight(2, 7500)),
             List.of(
-                new WaitChainInputSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
-                new WaitChainInputSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
+                new BlockedIoStateSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
+                new BlockedIoStateSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
             List.of("/a"),
             Optional.empty(),
             false,
@@ -328,8 +328,8 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskInWhosePlaceAnotherOneAnswersIsNamedWithWhatIsThere() {
-    WaitChainInputSnapshot.ArraySnapshot array =
-        new WaitChainInputSnapshot.ArraySnapshot(
+    BlockedIoStateSnapshot.ArraySnapshot array =
+        new BlockedIoStateSnapshot.ArraySnapshot(
             "m",
             Optional.of(new InFlightRequests.Oldest(2, 7000)),
             List.of(new ArrayWait.OtherDisk("/b", "a member of web", 7500)),
@@ -389,13 +389,13 @@ class WaitChainBuilderTest {
 
   @Test
   void anArrayOutOfUseAndAPausedCopyAreWaitsToo() {
-    WaitChainInputSnapshot seen =
-        new WaitChainInputSnapshot(
+    BlockedIoStateSnapshot seen =
+        new BlockedIoStateSnapshot(
             "n1",
             Optional.of(out(8000)),
             Optional.empty(),
             List.of(
-                new WaitChainInputSnapshot.ArraySnapshot(
+                new BlockedIoStateSnapshot.ArraySnapshot(
                     "own",
                     Optional.empty(),
                     List.of(),
@@ -430,15 +430,15 @@ class WaitChainBuilderTest {
 
   @Test
   void aStopSaysWhichDiskItWaitsFor() {
-    WaitChainInputSnapshot seen =
-        new WaitChainInputSnapshot(
+    BlockedIoStateSnapshot seen =
+        new BlockedIoStateSnapshot(
             "n1",
             Optional.empty(),
             Optional.empty(),
             List.of(),
             List.of(),
             List.of(
-                new WaitChainInputSnapshot.Command(
+                new BlockedIoStateSnapshot.Command(
                     "stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
 
     assertThat(render(seen))
@@ -449,8 +449,8 @@ class WaitChainBuilderTest {
 
   @Test
   void anUnresponsiveMembershipServiceIsReported() {
-    WaitChainInputSnapshot seen =
-        new WaitChainInputSnapshot(
+    BlockedIoStateSnapshot seen =
+        new BlockedIoStateSnapshot(
             "n1",
             Optional.empty(),
             Optional.of("the members: no answer within 5 s"),
@@ -466,16 +466,16 @@ class WaitChainBuilderTest {
 
   @Test
   void aRunningCheckIsNotAWaitButAQueuedOneIs() {
-    WaitChainInputSnapshot.Command check =
-        new WaitChainInputSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
+    BlockedIoStateSnapshot.Command check =
+        new BlockedIoStateSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
 
     assertThat(render(sources(Optional.empty(), working("check"), check))).isEmpty();
     assertThat(render(sources(Optional.empty(), working("recovery"), check)))
         .containsExactly("the command check m < n1 to execute it 9000");
   }
 
-  private static WaitChainInputSnapshot.ArraySnapshot working(String action) {
-    return new WaitChainInputSnapshot.ArraySnapshot(
+  private static BlockedIoStateSnapshot.ArraySnapshot working(String action) {
+    return new BlockedIoStateSnapshot.ArraySnapshot(
         "m",
         Optional.empty(),
         List.of(),
@@ -489,8 +489,8 @@ class WaitChainBuilderTest {
 
   @Test
   void aDiskThatIsToBeFoundHereSaysHowToConfirmIt() {
-    WaitChainInputSnapshot.ArraySnapshot searching =
-        new WaitChainInputSnapshot.ArraySnapshot(
+    BlockedIoStateSnapshot.ArraySnapshot searching =
+        new BlockedIoStateSnapshot.ArraySnapshot(
             "m",
             Optional.empty(),
             List.of(),

@@ -61,13 +61,13 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
   private final Env env;
-  private final ChecksumComponentsFactory factory;
+  private final ChecksumSubsystemFactory factory;
   private final SuperblockWriter superblocks;
   private final CorruptionReporter wrongData;
   private final DamageLog damage;
   private final MemberCopyReconciler reconciler;
   private final BackgroundChecksumUpdater work;
-  private volatile Optional<ChecksumComponents> kept = Optional.empty();
+  private volatile Optional<ChecksumSubsystem> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
   /**
@@ -91,7 +91,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
       ClusterPort cluster,
       Env env,
       DamageRecordStorage damageStorage,
-      ChecksumComponentsFactory factory) {
+      ChecksumSubsystemFactory factory) {
     this.access = access;
     this.uuid = uuid;
     this.kind = kind;
@@ -119,7 +119,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     this.work = new BackgroundChecksumUpdater(bitmap, cluster, this);
   }
 
-  public Optional<ChecksumComponents> kept() {
+  public Optional<ChecksumSubsystem> kept() {
     return kept;
   }
 
@@ -168,7 +168,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
   }
 
-  private ChecksumComponents createComponents(ChecksumArea area) {
+  private ChecksumSubsystem createComponents(ChecksumArea area) {
     return factory.create(area, wrongData);
   }
 
@@ -229,7 +229,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
             + enableHint();
   }
 
-  private void load(ChecksumComponents on, boolean isAlone) throws IOException {
+  private void load(ChecksumSubsystem on, boolean isAlone) throws IOException {
     List<Integer> adopted = isAlone ? otherSlots() : List.of();
     on.keeper().load(cluster.slot());
     for (int slot : adopted) {
@@ -282,7 +282,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     runExclusively(() -> {
       checkOn(valuesPerPage);
       if (kept.isPresent()) {
-        ChecksumComponents on = kept.get();
+        ChecksumSubsystem on = kept.get();
         cluster.changeChecksums(
             0,
             () -> {
@@ -355,7 +355,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
 
   private void enable(ChecksumArea area, Verify reads) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
-    ChecksumComponents on = createComponents(area);
+    ChecksumSubsystem on = createComponents(area);
     on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
     on.keeper().replace(otherSlots());
     on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
@@ -378,7 +378,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
-        kept.map(ChecksumComponents::area).or(() -> findLabel().map(Label::area));
+        kept.map(ChecksumSubsystem::area).or(() -> findLabel().map(Label::area));
     if (area.isPresent()) {
       cluster.changeChecksums(0, () -> disable(area.get()));
     }
@@ -388,7 +388,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     try {
       superblocks.keepsChecksums(Optional.empty());
       members.change(set -> set);
-      Optional<ChecksumComponents> was = kept;
+      Optional<ChecksumSubsystem> was = kept;
       try (var _ = ranges.acquire(WHOLE_ARRAY)) {
         kept = Optional.empty();
       }
@@ -397,7 +397,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
       gate.resume();
       createComponents(area).storage().writeLabel(Optional.empty());
     } finally {
-      superblocks.keepsChecksums(kept.map(ChecksumComponents::area));
+      superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
     }
   }
 
@@ -418,7 +418,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    * to copy data.
    */
   public void whileGrowing(long sectors, IoTask grow) throws IOException {
-    ChecksumComponents on = kept.orElse(null);
+    ChecksumSubsystem on = kept.orElse(null);
     if (on == null) {
       grow.run();
       return;
@@ -477,7 +477,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    * the checksum area if checksums are enabled.
    */
   public long largestArray(long roomSectors) {
-    return kept.map(ChecksumComponents::area)
+    return kept.map(ChecksumSubsystem::area)
         .map(area ->
             ChecksumArea.largestArray(
                     roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
@@ -569,11 +569,11 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
           on.table().grow(on.area().resized(bytes), false);
           on.coverage().markedByPeer(firstNewPage);
         });
-    superblocks.keepsChecksums(kept.map(ChecksumComponents::area));
+    superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
   }
 
   private void beginMarking(ChecksumArea area) {
-    ChecksumComponents on = createComponents(area);
+    ChecksumSubsystem on = createComponents(area);
     on.coverage().markedByPeer(0);
     kept = Optional.of(on);
     // Writes that are waiting at the I/O gate were prepared without checksums.
@@ -585,7 +585,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    * checksum page as outdated.
    */
   public void adopt(int slot) throws IOException {
-    ChecksumComponents on = kept.orElse(null);
+    ChecksumSubsystem on = kept.orElse(null);
     if (on != null) {
       on.keeper().load(slot);
       on.keeper().replace(List.of(slot));
@@ -596,7 +596,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   /**
    * Takes over any outdated-page marks that are stored in unused slots, and rescans the checksum coverage. A node may have died while a {@link ChecksumAreaRelocator} was moving the checksum area. The interrupted move may have overwritten checksum pages, as well as the marks in unused slots.
    */
-  private void recoverFromMove(ChecksumComponents on) throws IOException {
+  private void recoverFromMove(ChecksumSubsystem on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
     for (int unused : otherSlots()) {
       if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
@@ -612,7 +612,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    * ChecksumWriter#copyFrom} does, and writes the label last.
    */
   public int copyFrom(int page) throws IOException {
-    ChecksumComponents on = kept.orElse(null);
+    ChecksumSubsystem on = kept.orElse(null);
     if (on == null) {
       return -1;
     }
@@ -628,7 +628,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
    * flush that precedes the clearing of bitmap bits.
    */
   public void writeMarks() throws IOException {
-    ChecksumComponents on = kept.orElse(null);
+    ChecksumSubsystem on = kept.orElse(null);
     if (on != null) {
       on.keeper().writeMarks();
     }

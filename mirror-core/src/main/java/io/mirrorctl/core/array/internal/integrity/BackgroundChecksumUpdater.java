@@ -79,7 +79,7 @@ public final class BackgroundChecksumUpdater {
         .flatMap(kept -> unfilled(kept, from, sectors, page -> isDue(kept, page)));
   }
 
-  private boolean isDue(ChecksumComponents kept, int page) {
+  private boolean isDue(ChecksumSubsystem kept, int page) {
     return kept.keeper().isIdle(page)
         || kept.table().isOverdue(page)
         || (!cluster.isShared() && kept.table().isUnknown(page));
@@ -96,7 +96,7 @@ public final class BackgroundChecksumUpdater {
   }
 
   private Optional<SectorRange> unfilled(
-      ChecksumComponents kept, long from, long sectors, IntPredicate due) {
+      ChecksumSubsystem kept, long from, long sectors, IntPredicate due) {
     if (!kept.keeper().mayStore()) {
       return Optional.empty();
     }
@@ -128,7 +128,7 @@ public final class BackgroundChecksumUpdater {
   public long startOfPage(long sector) {
     return checksums
         .kept()
-        .map(ChecksumComponents::area)
+        .map(ChecksumSubsystem::area)
         .filter(area -> sector < area.rangeOf(area.pages() - 1).end())
         .map(area -> area.rangeOf(area.firstPage(SectorRange.ofLength(sector, 1))).start())
         .orElse(sector);
@@ -149,7 +149,7 @@ public final class BackgroundChecksumUpdater {
    * @param before the checksums that were expected for the range
    */
   public void recordComputed(
-      ChecksumComponents kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
+      ChecksumSubsystem kept, SectorRange range, BlockChecksums read, BlockChecksums before) {
     if (kept.keeper().mayStore()) {
       Set<Integer> pages = kept.table().learn(kept.lookup().retainValid(range, read), before);
       synchronized (computedPages) {
@@ -163,7 +163,7 @@ public final class BackgroundChecksumUpdater {
    * be called after one range is finished and before the next is started.
    */
   public void checkpoint() throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     boolean isMuch;
     synchronized (computedPages) {
       isMuch = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
@@ -178,7 +178,7 @@ public final class BackgroundChecksumUpdater {
    * copy data is released.
    */
   public void endTurn() throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     try {
       if (kept != null) {
         storeComputed(kept);
@@ -190,7 +190,7 @@ public final class BackgroundChecksumUpdater {
     }
   }
 
-  private void storeComputed(ChecksumComponents kept) throws IOException {
+  private void storeComputed(ChecksumSubsystem kept) throws IOException {
     Set<Integer> pages;
     synchronized (computedPages) {
       pages = Set.copyOf(computedPages);
@@ -204,7 +204,7 @@ public final class BackgroundChecksumUpdater {
    * @param besideClients whether clients have issued requests since the previous call
    */
   public void tick(boolean besideClients) throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return;
     }
@@ -234,7 +234,7 @@ public final class BackgroundChecksumUpdater {
    * outdated.
    */
   public void stop() {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return;
     }

@@ -59,7 +59,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
    * @param label the label of the new area
    */
   ChecksumAreaRelocator(
-      ChecksumComponents kept,
+      ChecksumSubsystem kept,
       Executor io,
       MemberSetManager members,
       MemberWriteDispatcher writes,

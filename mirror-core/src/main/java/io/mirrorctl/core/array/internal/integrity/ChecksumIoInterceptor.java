@@ -46,7 +46,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    *     the write
    */
   public Runnable writing(long offset, ByteBuffer data) {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return () -> {};
     }
@@ -70,19 +70,19 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   /** Prepares for a write of zeroes; see {@link #writing(long, ByteBuffer)}. */
   @Override
   public Runnable zeroing(SectorRange range) {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return () -> {};
     }
     return cluster.isShared() ? marking(kept, range) : noting(kept, BlockChecksums.ofZeroes(range));
   }
 
-  private static Runnable marking(ChecksumComponents kept, SectorRange range) {
+  private static Runnable marking(ChecksumSubsystem kept, SectorRange range) {
     kept.table().invalidate(range);
     return () -> {};
   }
 
-  private static Runnable noting(ChecksumComponents kept, BlockChecksums values) {
+  private static Runnable noting(ChecksumSubsystem kept, BlockChecksums values) {
     return () -> kept.table().note(values);
   }
 
@@ -104,7 +104,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    */
   @Override
   public boolean waitsFor(long offset, int length) {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return false;
     }
@@ -120,14 +120,14 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     return checksums.verifiesAll() && ((offset | length) & (BLOCK_BYTES - 1)) != 0;
   }
 
-  private boolean readsPages(ChecksumComponents kept, SectorRange range) {
+  private boolean readsPages(ChecksumSubsystem kept, SectorRange range) {
     return checksums.verifiesAll() || kept.lookup().isCheap(range);
   }
 
   /** Returns whether this data may be returned to a client without calling {@link #verify}. */
   @Override
   public boolean passes(long offset, ByteBuffer data) {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null) {
       return true;
     }
@@ -152,7 +152,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    */
   @Override
   public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null || (rangeHeld && cluster.isShared())) {
       return;
     }
@@ -175,7 +175,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    */
   @Override
   public boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
-    ChecksumComponents kept = checksums.kept().orElse(null);
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
     if (kept == null || !cluster.isShared()) {
       return false;
     }
@@ -199,7 +199,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   private static void inReadUnits(
-      ChecksumComponents kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
+      ChecksumSubsystem kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
     AlignedRangeSplitter.forEach(
         offset,
         Math.min(offset + data.remaining(), kept.area().blocks() * BLOCK_BYTES),
@@ -208,7 +208,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
             check.run(at, data.slice(data.position() + (int) (at - offset), (int) length)));
   }
 
-  private void verifyShared(ChecksumComponents kept, long offset, ByteBuffer data)
+  private void verifyShared(ChecksumSubsystem kept, long offset, ByteBuffer data)
       throws IOException {
     Optional<SectorRange> disputed =
         kept.sharedReads().disputed(offset, data, checksums.verifiesAll());
@@ -219,7 +219,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
 
   /** Reads disputed blocks again while no node writes them, and repairs the incorrect copies. */
   private void resolveDisputed(
-      ChecksumComponents kept, SectorRange disputed, long offset, ByteBuffer data)
+      ChecksumSubsystem kept, SectorRange disputed, long offset, ByteBuffer data)
       throws IOException {
     try (ClusterPort.Permit permit = cluster.beginRepair();
         Closeable _ = () -> permit.announce(List.of())) {
@@ -240,7 +240,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    * Returns whether the data requires a full verification. A mismatch alone does not prove
    * corruption, because a write may have intervened.
    */
-  private boolean isSuspect(ChecksumComponents kept, long offset, ByteBuffer data)
+  private boolean isSuspect(ChecksumSubsystem kept, long offset, ByteBuffer data)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
     BlockChecksums values =
@@ -251,7 +251,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
         || (coversPartialBlock(offset, data.remaining()) && !values.isEmpty());
   }
 
-  private void correct(ChecksumComponents kept, long offset, ByteBuffer data, boolean rangeHeld)
+  private void correct(ChecksumSubsystem kept, long offset, ByteBuffer data, boolean rangeHeld)
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {

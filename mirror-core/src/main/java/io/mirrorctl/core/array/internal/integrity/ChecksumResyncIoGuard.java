@@ -31,7 +31,7 @@ import java.util.stream.LongStream;
  * @param checksums supplies the active checksums, or empty if the array has no checksums or is shared
  */
 public record ChecksumResyncIoGuard(
-    Supplier<Optional<ChecksumComponents>> checksums,
+    Supplier<Optional<ChecksumSubsystem>> checksums,
     MemberCopyReconciler reconciler,
     MemberSetManager members,
     ReadMemberSelector readers,
@@ -41,7 +41,7 @@ public record ChecksumResyncIoGuard(
   /** Returns whether a read has to lock its range and call {@link #reconcile}. */
   @Override
   public boolean awaitsResync(SectorRange range) {
-    ChecksumComponents kept = checksums.get().orElse(null);
+    ChecksumSubsystem kept = checksums.get().orElse(null);
     return kept != null
         && bitmap.hasUntrackedWrites(range)
         && !reconciler.isBlank(kept, range)
@@ -108,7 +108,7 @@ public record ChecksumResyncIoGuard(
    */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {
-    ChecksumComponents kept = checksums.get().orElse(null);
+    ChecksumSubsystem kept = checksums.get().orElse(null);
     if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
       return List.of();
     }
@@ -134,7 +134,7 @@ public record ChecksumResyncIoGuard(
   public void verifyBeforeWrite(long offset, long length) throws IOException {
     for (SectorRange block : partialBlocks(offset, length)) {
       try (var _ = ranges.acquire(block)) {
-        Optional<ChecksumComponents> kept = checksums.get();
+        Optional<ChecksumSubsystem> kept = checksums.get();
         if (kept.isPresent()) {
           kept.get().verifier().repair(block);
         }

@@ -42,7 +42,7 @@ public final class DamageLog {
    */
   private final Supplier<SectorRange> scope;
 
-  private final DiscardedDataArchiver discarded = new DiscardedDataArchiver();
+  private final OverwrittenCopyArchiver discarded = new OverwrittenCopyArchiver();
   private final PostScrubWriteTracker recentWrites = new PostScrubWriteTracker();
   private final AtomicBoolean saveScheduled = new AtomicBoolean();
 
@@ -92,7 +92,7 @@ public final class DamageLog {
    * Returns the collector that archives copies of data before recovery overwrites them. The
    * collector receives the copies that recovery cannot prove to be incorrect.
    */
-  public DiscardedDataArchiver discarded() {
+  public OverwrittenCopyArchiver discarded() {
     return discarded;
   }
 

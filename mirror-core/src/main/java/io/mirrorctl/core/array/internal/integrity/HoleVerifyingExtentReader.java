@@ -24,7 +24,7 @@ import java.util.function.Supplier;
 public record HoleVerifyingExtentReader(
     MemberSetManager members,
     MemberIoQuiesceGate gate,
-    Supplier<Optional<ChecksumComponents>> checksums,
+    Supplier<Optional<ChecksumSubsystem>> checksums,
     boolean isShared)
     implements AllocationMapReader {
   /**
@@ -36,7 +36,7 @@ public record HoleVerifyingExtentReader(
   /** Returns at least one extent, starting at the beginning of the given part of the array. */
   @Override
   public List<Extent> of(ReadMemberSelector.Part part) throws IOException {
-    ChecksumComponents kept = checksums.get().orElse(null);
+    ChecksumSubsystem kept = checksums.get().orElse(null);
     if (kept == null) {
       return query(part.leg(), part.offset(), part.length());
     }
@@ -53,7 +53,7 @@ public record HoleVerifyingExtentReader(
     return verified;
   }
 
-  private boolean isConfirmed(ChecksumComponents kept, MirrorLeg reporter, long offset, long length)
+  private boolean isConfirmed(ChecksumSubsystem kept, MirrorLeg reporter, long offset, long length)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     List<MirrorLeg> others;

@@ -18,7 +18,7 @@ import java.util.stream.IntStream;
  */
 record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChecksums unmarked) {
   /** Reads the pages of a range from the members. */
-  static LastKnownChecksums read(ChecksumComponents kept, SectorRange range) throws IOException {
+  static LastKnownChecksums read(ChecksumSubsystem kept, SectorRange range) throws IOException {
     ChecksumArea area = kept.area();
     Map<Integer, Page> pages = new TreeMap<>();
     int end = area.endPage(range);

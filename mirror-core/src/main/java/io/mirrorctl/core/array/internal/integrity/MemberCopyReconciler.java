@@ -53,12 +53,12 @@ public final class MemberCopyReconciler {
   }
 
   /** Returns whether the range is known never to have had checksums. Does not block. */
-  synchronized boolean isBlank(ChecksumComponents kept, SectorRange range) {
+  synchronized boolean isBlank(ChecksumSubsystem kept, SectorRange range) {
     return IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
         .allMatch(blankPages::get);
   }
 
-  public synchronized void setBlank(ChecksumComponents kept, SectorRange range, boolean blank) {
+  public synchronized void setBlank(ChecksumSubsystem kept, SectorRange range, boolean blank) {
     IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
         .forEach(page -> blankPages.set(page, blank));
   }
@@ -71,7 +71,7 @@ public final class MemberCopyReconciler {
    *     identifies the correct copy
    */
   public void reconcile(
-      ChecksumComponents kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
+      ChecksumSubsystem kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
       throws IOException {
     boolean untracked = bitmap.hasUntrackedWrites(range);
     if (untracked && isBlank(kept, range)) {
@@ -158,7 +158,7 @@ public final class MemberCopyReconciler {
       for (SectorRange run : copies.deviations(leg, chosen)) {
         damage
             .discarded()
-            .add(new DiscardedDataArchiver.Copy(leg.member().uuid(), run, copies.slice(leg, run)));
+            .add(new OverwrittenCopyArchiver.Copy(leg.member().uuid(), run, copies.slice(leg, run)));
         if (equalizes) {
           boolean _ = verifier.replace(copies, leg, run, chosen);
         }
@@ -181,7 +181,7 @@ public final class MemberCopyReconciler {
             damage
                 .discarded()
                 .add(
-                    new DiscardedDataArchiver.Copy(
+                    new OverwrittenCopyArchiver.Copy(
                         leg.member().uuid(), listed.getLast(), returning.get(leg)));
           });
     }

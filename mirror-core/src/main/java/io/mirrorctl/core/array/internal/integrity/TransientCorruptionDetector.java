@@ -17,7 +17,7 @@ import java.util.function.Supplier;
  * @param checksums supplies the active checksums, or empty on a shared array, where another node may have written the block
  */
 public record TransientCorruptionDetector(
-    Supplier<Optional<ChecksumComponents>> checksums,
+    Supplier<Optional<ChecksumSubsystem>> checksums,
     ChecksumIoInterceptor requests,
     ChecksumVerifier.CorruptionReporter wrongData)
     implements CorruptReadCheck {

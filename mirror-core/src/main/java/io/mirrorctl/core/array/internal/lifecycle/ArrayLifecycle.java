@@ -22,7 +22,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.ownership.OwnershipClaimManager;
 import io.mirrorctl.core.array.internal.ownership.SharedDiskVerifier;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -61,7 +61,7 @@ public final class ArrayLifecycle {
   private final MemberIoQuiesceGate gate;
   private final ArrayIoHalter halt;
   private final MemberWriteDispatcher writes;
-  private final MetadataAreas areas;
+  private final MetadataAreaLocator areas;
   private final DiskIdentityMonitor expected;
   private final PendingMemberChange proposed;
   private final Consumer<ArrayEvent> events;
@@ -99,7 +99,7 @@ public final class ArrayLifecycle {
       ArrayIoHalter halt,
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
-      MetadataAreas areas,
+      MetadataAreaLocator areas,
       DiskIdentityMonitor expected,
       PendingMemberChange proposed,
       Consumer<ArrayEvent> events,

@@ -20,7 +20,7 @@ import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
@@ -62,7 +62,7 @@ public final class NewMemberDiskInitializer {
   private final ResyncThreadCoordinator syncGate;
   private final WriteIntentBitmap bitmap;
   private final BitmapSlotStorage storage;
-  private final MetadataAreas areas;
+  private final MetadataAreaLocator areas;
   private final DiskWatchdog watch;
   private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
@@ -79,7 +79,7 @@ public final class NewMemberDiskInitializer {
       ResyncThreadCoordinator syncGate,
       WriteIntentBitmap bitmap,
       BitmapSlotStorage storage,
-      MetadataAreas areas,
+      MetadataAreaLocator areas,
       DiskWatchdog watch,
       DiskIdentityMonitor expected,
       ClusterPort cluster,

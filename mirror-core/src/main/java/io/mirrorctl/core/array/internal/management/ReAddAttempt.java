@@ -17,7 +17,7 @@ import java.util.function.Predicate;
  * One automatic re-add of a disk. An automatic re-add makes the same checks as the {@code re-add}
  * command, and also refuses a disk that has changed since its failure was recorded.
  */
-final class ReAddAttempt implements ReAddGuard {
+final class ReAddAttempt implements ReAddPreconditionCheck {
   private final DiskFailureHistory history;
   private final MemberSetManager members;
   private final ClusterPort cluster;

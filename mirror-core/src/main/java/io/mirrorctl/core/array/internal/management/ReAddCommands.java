@@ -8,10 +8,10 @@ import java.io.IOException;
 /** The disk management commands that {@link AutomaticReAdd} issues. */
 public interface ReAddCommands {
   /** Re-adds a faulty member that is still attached. */
-  void reAdd(String disk, ReAddGuard guard) throws IOException;
+  void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException;
 
   /** Re-adds a former member that has been opened again. */
-  void reAdd(BlockDevice device, SearchTime timeout, ReAddGuard guard) throws IOException;
+  void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard) throws IOException;
 
   /** Removes an unused member from the set and closes it. */
   void detach(MirrorLeg leg) throws IOException;

@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -57,7 +57,7 @@ public final class OwnershipClaimManager {
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(30);
 
   private final MemberSetManager members;
-  private final MetadataAreas areas;
+  private final MetadataAreaLocator areas;
   private final DiskIdentityMonitor expected;
   private final UUID array;
   private final int slot;
@@ -115,7 +115,7 @@ public final class OwnershipClaimManager {
   public OwnershipClaimManager(
       UUID uuid,
       MemberSetManager members,
-      MetadataAreas areas,
+      MetadataAreaLocator areas,
       DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,

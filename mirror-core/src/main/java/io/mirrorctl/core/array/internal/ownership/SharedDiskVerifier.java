@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.OwnershipClaimArea;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
@@ -37,7 +37,7 @@ public final class SharedDiskVerifier {
 
   private final UUID uuid;
   private final MemberSetManager members;
-  private final MetadataAreas areas;
+  private final MetadataAreaLocator areas;
   private final Env env;
   private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
@@ -73,7 +73,7 @@ public final class SharedDiskVerifier {
   }
 
   public SharedDiskVerifier(
-      UUID uuid, MemberSetManager members, MetadataAreas areas, ClusterPort cluster, Env env) {
+      UUID uuid, MemberSetManager members, MetadataAreaLocator areas, ClusterPort cluster, Env env) {
     this.uuid = uuid;
     this.members = members;
     this.areas = areas;

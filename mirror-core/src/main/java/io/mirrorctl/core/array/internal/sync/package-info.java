@@ -1,7 +1,7 @@
 /**
  * Copies data between members for a resync or a rebuild.
  *
- * <p>A {@link SyncPass} selects the ranges, and {@link RangeCopy} copies each range. If the array
+ * <p>A {@link FullResyncPass} selects the ranges, and {@link ResyncRangeCopier} copies each range. If the array
  * has checksums, the checksums determine the source. The {@code core.resync} package decides when
  * and how fast to copy.
  *

@@ -50,7 +50,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C2",
                 "a resync does not invalidate the checksums of a dirty chunk",
-                "array/internal/sync/SyncPass",
+                "array/internal/sync/FullResyncPass",
                 "checksums.forget(geometry.chunkRange(chunk));",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aWriteThatFailsOnAllMembersLeavesNoOldValue",
@@ -154,7 +154,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C19",
                 "the source of a copy is not verified",
-                "array/internal/sync/RangeCopy",
+                "array/internal/sync/ResyncRangeCopier",
                 "kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);",
                 "BlockChecksums.EMPTY;"),
             "internal.integrity.ChecksumMismatchTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",

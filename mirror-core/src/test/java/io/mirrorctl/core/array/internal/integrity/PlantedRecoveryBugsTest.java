@@ -63,7 +63,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source6: checksums beyond a dirty chunk are discarded unused",
-                "core/array/internal/sync/SyncPass",
+                "core/array/internal/sync/FullResyncPass",
                 "copy.reconcile(kept, rest);",
                 ""),
             SIMULATION,

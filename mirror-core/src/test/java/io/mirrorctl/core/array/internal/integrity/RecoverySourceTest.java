@@ -59,7 +59,7 @@ class RecoverySourceTest {
 
     bench.assertEverywhere(0, 1);
     bench.assertEverywhere(1, 0);
-    List<DiscardedDataArchiver.Copy> saved = new ArrayList<>();
+    List<OverwrittenCopyArchiver.Copy> saved = new ArrayList<>();
     bench.array.damage().discarded().archiveTo(saved::add);
     assertThat(saved)
         .singleElement()

@@ -24,7 +24,7 @@ import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.sync.SyncPass;
+import io.mirrorctl.core.array.internal.sync.FullResyncPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
@@ -122,7 +122,7 @@ class SharedSenderDeathTest {
           case RE_ADD -> () -> one.reAdd(2);
           case ACTIVATE ->
               () -> {
-                SyncPass pass = begin(one).orElseThrow();
+                FullResyncPass pass = begin(one).orElseThrow();
                 copyAll(one, pass);
                 pass.finish();
               };

@@ -65,7 +65,7 @@ class SyncRangePredictionTest {
   /** Lets a spare take a role and rebuilds it partially. */
   private void rebuildPartially(MirrorArray array, List<SimDisk> disks) throws IOException {
     array.members().fail(disks.get(1).name());
-    SyncPass pass = array.sync().begin().orElseThrow();
+    FullResyncPass pass = array.sync().begin().orElseThrow();
     long end = 0;
     Optional<SectorRange> next = pass.next(0);
     for (int n = random.nextInt(4); n > 0 && next.isPresent(); n--) {
@@ -90,11 +90,11 @@ class SyncRangePredictionTest {
   }
 
   private void compare(MirrorArray array) throws IOException {
-    Optional<SyncPass> begun = array.sync().begin();
+    Optional<FullResyncPass> begun = array.sync().begin();
     if (begun.isEmpty()) {
       return;
     }
-    SyncPass pass = begun.get();
+    FullResyncPass pass = begun.get();
     BitSet expected = ahead(pass, 0);
     BitSet copied = new BitSet();
     Optional<SectorRange> next = pass.next(0);
@@ -120,7 +120,7 @@ class SyncRangePredictionTest {
     return rest;
   }
 
-  private BitSet ahead(SyncPass pass, long from) {
+  private BitSet ahead(FullResyncPass pass, long from) {
     BitSet ahead = new BitSet();
     long at = from;
     Optional<SectorRange> next = pass.ahead(at, 1 + random.nextInt(3000));

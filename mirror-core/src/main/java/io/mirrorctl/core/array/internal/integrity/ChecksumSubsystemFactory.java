@@ -1,0 +1,109 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.ReadChecksumCache;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+
+/**
+ * A factory that creates the {@link ChecksumSubsystem} of an array each time its checksums are
+ * turned on.
+ */
+public final class ChecksumSubsystemFactory {
+  /**
+   * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of
+   * the same size. The budget is lower if the heap is small. With the maximum budget, the cache
+   * covers 67 GB of data.
+   */
+  private static final long BUDGET_BYTES =
+      Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
+
+  private final ArrayAccessMode access;
+  private final UUID uuid;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
+  private final MemberWriteDispatcher writes;
+  private final WriteIntentBitmap bitmap;
+  private final BitmapSlotStorage slotStorage;
+  private final DiskIdentityMonitor expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final MemberRangeBuffers.Reader images;
+
+  public ChecksumSubsystemFactory(
+      ArrayAccessMode access,
+      UUID uuid,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
+      MemberWriteDispatcher writes,
+      WriteIntentBitmap bitmap,
+      BitmapSlotStorage slotStorage,
+      DiskIdentityMonitor expected,
+      ClusterPort cluster,
+      Env env,
+      MemberRangeBuffers.Reader images) {
+    this.access = access;
+    this.uuid = uuid;
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.slotStorage = slotStorage;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.images = images;
+  }
+
+  /** Creates the components for a checksum area, with no page marked as outdated. */
+  ChecksumSubsystem create(ChecksumArea area, CorruptionReporter wrongData) {
+    // A shared array uses most of the cache budget for read hints. The rest caches pages while this
+    // node holds the permit to copy data.
+    long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
+    Ticker ticker = env.ticker();
+    var hints = new ReadChecksumCache(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);
+    var table = new ChecksumTable(area, BUDGET_BYTES, cacheBytes);
+    var storage =
+        new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, table::area);
+    var pages = new ReentrantReadWriteLock();
+    var lookup =
+        new ChecksumLookup(members, writes, bitmap, cluster, env, table, storage, pages.readLock());
+    return new ChecksumSubsystem(
+        table,
+        storage,
+        new ChecksumWriter(
+            access,
+            members,
+            writes,
+            bitmap,
+            slotStorage,
+            cluster,
+            env,
+            table,
+            storage,
+            pages.writeLock(),
+            hints::evict),
+        lookup,
+        new ChecksumCoverageTracker(cluster.slot(), table, storage, hints),
+        new ClusteredReadVerifier(
+            table,
+            storage,
+            hints,
+            new LocklessMirrorComparison(members, gate, env.io()),
+            new ChecksumPageReadThrottle(ticker)),
+        new ChecksumVerifier(
+            access, members, gate, writes, bitmap, cluster, images, lookup, wrongData));
+  }
+}

@@ -1,0 +1,446 @@
+package io.mirrorctl.core.array.internal.sync;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.SyncWork;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BitmapGeometry;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * One pass over an array from start to end, which copies the ranges that need a resync or rebuild.
+ *
+ * <p>Threading: one thread.
+ */
+public final class FullResyncPass {
+  private final MemberWriteDispatcher writes;
+  private final ClusterPort cluster;
+  private final ResyncThreadCoordinator syncGate;
+  private final MemberSetManager members;
+  private final ResyncRangeCopier copy;
+  private final ArrayChecksums checksums;
+  private final WriteIntentBitmap bitmap;
+  private final long unitSectors;
+  private final MemberSet set;
+  private final long losses;
+  private final long deaths;
+  private final List<MirrorLeg> rebuilding;
+  private final long rebuildFrom;
+  private final long sizeSectors;
+  private final BitmapGeometry geometry;
+  private long openChunk = -1;
+  private boolean openNeeded;
+
+  /**
+   * Whether the copy of the current chunk also makes the in-sync members identical to each other.
+   */
+  private boolean openEqualized;
+
+  /**
+   * Whether the checksums of the chunk that is being copied become invalid when the copy is
+   * complete.
+   */
+  private boolean openUntracked;
+
+  /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
+  private long reconciledUpTo;
+
+  /**
+   * The next page of checksums to copy to the members that are being rebuilt, or -1 if they have
+   * all pages.
+   */
+  private int checksumPage;
+
+  /**
+   * Creates a pass.
+   *
+   * @param losses the count of member losses, read before the set of members
+   * @param deaths the count of node deaths, read before the set of members
+   */
+  public FullResyncPass(
+      MaxMemberSectorSize unit,
+      MemberSetManager members,
+      ResyncThreadCoordinator syncGate,
+      MemberWriteDispatcher writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      ResyncRangeCopier copy,
+      ArrayChecksums checksums,
+      MemberSet set,
+      long losses,
+      long deaths) {
+    this.writes = writes;
+    this.cluster = cluster;
+    this.syncGate = syncGate;
+    this.members = members;
+    this.copy = copy;
+    this.checksums = checksums;
+    this.bitmap = bitmap;
+    this.unitSectors = unit.sectors();
+    this.set = set;
+    this.losses = losses;
+    this.deaths = deaths;
+    this.rebuilding = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
+    this.rebuildFrom =
+        rebuilding.stream()
+            .mapToLong(
+                leg -> Math.max(recoveryOf(leg).recoveryOffset(), leg.member().resumeOffset()))
+            .min()
+            .orElse(Long.MAX_VALUE);
+    this.sizeSectors = set.sizeSectors();
+    this.geometry = new BitmapGeometry(sizeSectors, bitmap.geometry().chunkBytes());
+  }
+
+  public SyncWork.Action action() {
+    return set.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
+  }
+
+  /**
+   * Returns the number of sectors that remain to be copied from this position, as far as is
+   * currently known.
+   */
+  public long remainingSectors(long from) {
+    long chunkSectors = geometry.chunkSectors();
+    long fill = Math.max(0, sizeSectors - Math.max(from, rebuildFrom));
+    return Math.min(sizeSectors, Math.max(fill, bitmap.neededChunks() * chunkSectors));
+  }
+
+  /**
+   * Returns the next range at or after {@code from} that has to be copied. The range lies within
+   * one read unit and one chunk, and is widened to whole sectors of the members. This method also
+   * records in the bitmap that the chunks before the range are finished.
+   */
+  public Optional<SectorRange> next(long from) {
+    long at = from;
+    if (openChunk >= 0 && at >= geometry.chunkRange(openChunk).end()) {
+      closeChunk(true);
+    }
+    if (at >= sizeSectors) {
+      return Optional.empty();
+    }
+    long chunk = at / geometry.chunkSectors();
+    if (chunk != openChunk) {
+      openNeeded = bitmap.startSync(chunk);
+      openChunk = chunk;
+      openEqualized = openNeeded && (checksums.kept().isEmpty() || bitmap.mayDiffer(chunk));
+      openUntracked = openNeeded && bitmap.hasUntrackedWrites(geometry.chunkRange(chunk));
+    }
+    if (!openNeeded) {
+      at = firstWanted(chunk, at);
+      if (at < 0) {
+        closeChunk(true);
+        return Optional.empty();
+      }
+      if (at / geometry.chunkSectors() != chunk) {
+        closeChunk(true);
+        return next(at);
+      }
+    }
+    return Optional.of(widened(at, endOfRange(at)));
+  }
+
+  private long endOfRange(long at) {
+    long readUnit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long chunkEnd = geometry.chunkRange(at / geometry.chunkSectors()).end();
+    return Math.min((at / readUnit + 1) * readUnit, chunkEnd);
+  }
+
+  private SectorRange widened(long start, long end) {
+    return new SectorRange(
+        start / unitSectors * unitSectors, Math.ceilDiv(end, unitSectors) * unitSectors);
+  }
+
+  /**
+   * Returns the first contiguous sectors at or after {@code from} that are currently known to need
+   * copying. The requested length is rounded up to the end of a range that {@link #next} would
+   * return. The result is shorter if fewer sectors need copying.
+   */
+  public Optional<SectorRange> ahead(long from, long sectors) {
+    long start = firstAhead(from);
+    if (start >= sizeSectors) {
+      return Optional.empty();
+    }
+    long end = start;
+    while (end < sizeSectors && end - start < sectors && isToCopy(end)) {
+      end = endOfRange(end);
+    }
+    return Optional.of(widened(start, end));
+  }
+
+  private long firstAhead(long from) {
+    if (from >= sizeSectors || isToCopy(from)) {
+      return from;
+    }
+    long first = firstWanted(from / geometry.chunkSectors(), from);
+    return first < 0 ? sizeSectors : first;
+  }
+
+  private boolean isToCopy(long sector) {
+    long chunk = sector / geometry.chunkSectors();
+    return sector >= rebuildFrom
+        || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
+  }
+
+  /**
+   * Returns whether this range is the last one in its chunk, so that the following range belongs to
+   * another batch.
+   */
+  public boolean endsChunk(SectorRange range) {
+    return range.end() >= geometry.chunkRange(openChunk).end();
+  }
+
+  /**
+   * Returns the first sector at or after the given position that has to be copied, or -1 if there
+   * is none. The current chunk is assumed to be clean.
+   */
+  private long firstWanted(long chunk, long at) {
+    OptionalLong needed = bitmap.nextNeeded(chunk + 1);
+    long byBitmap =
+        needed.isEmpty() || needed.getAsLong() >= geometry.chunks()
+            ? Long.MAX_VALUE
+            : geometry.chunkRange(needed.getAsLong()).start();
+    long byOffset = rebuildFrom == Long.MAX_VALUE ? Long.MAX_VALUE : Math.max(at, rebuildFrom);
+    long first = Math.min(byBitmap, byOffset);
+    return first >= sizeSectors ? -1 : first;
+  }
+
+  /**
+   * Copies one range that {@link #next} returned.
+   *
+   * @return false if the set of members has changed and the pass has to restart
+   */
+  public boolean copy(SectorRange range) throws IOException {
+    boolean dirty = openNeeded;
+    boolean equalizes = openEqualized;
+    if (openUntracked && endsChunk(range)) {
+      reconcileRestOfPages();
+    }
+    boolean done =
+        copy.copy(
+            range,
+            leg ->
+                equalizes
+                    || (dirty && !leg.isInSync())
+                    || (leg.state() instanceof MemberState.Recovering r
+                        && !r.byBitmap()
+                        && r.recoveryOffset() < range.end()),
+            this::isCurrent);
+    return done && isCurrent();
+  }
+
+  /**
+   * Reconciles the neighboring sectors that share a checksum page with the current chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums of the neighboring sectors. A shared array skips this step, because the resync window does not cover the neighboring sectors. On a shared array, mismatches in the neighboring sectors are reported later instead of being reconciled.
+   */
+  private void reconcileRestOfPages() throws IOException {
+    ChecksumSubsystem kept = checksums.kept().orElse(null);
+    if (kept == null || cluster.isShared()) {
+      return;
+    }
+    SectorRange chunk = geometry.chunkRange(openChunk);
+    for (int page = kept.area().firstPage(chunk); page < kept.area().endPage(chunk); page++) {
+      SectorRange sectors = kept.area().rangeOf(page);
+      if (sectors.end() > reconciledUpTo) {
+        for (SectorRange rest : BadBlockLog.of(sectors).without(chunk).ranges()) {
+          copy.reconcile(kept, rest);
+        }
+        reconciledUpTo = sectors.end();
+      }
+    }
+  }
+
+  /** Returns whether the members are still the same as when the pass began. */
+  public boolean isCurrent() {
+    return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
+  }
+
+  /**
+   * Returns whether the set has the same members in the same states as when the pass began. A member that has lost writes counts as changed, even if it is still in the same kind of state.
+   */
+  private boolean sameLegs(MemberSet now) {
+    if (now.legs().size() != set.legs().size()
+        || now.sizeSectors() != sizeSectors
+        || members.losses() != losses) {
+      return false;
+    }
+    return now.legs().stream()
+        .allMatch(leg ->
+            set.find(leg.member())
+                .filter(was -> was.state().getClass() == leg.state().getClass())
+                .isPresent());
+  }
+
+  /**
+   * Returns whether the given sector is at or beyond the end of the pass, in which case the next step is {@link #finish}.
+   */
+  public boolean isAtEnd(long position) {
+    return position >= sizeSectors;
+  }
+
+  /**
+   * Records on disk that everything below the given sector has been copied. The position must not be the end of the array. After a crash, a member would count as in sync if its recovery offset were at the end of the array.
+   */
+  public void checkpoint(long position) throws IOException {
+    Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
+    if (rebuilding.isEmpty()) {
+      return;
+    }
+    writes.flushReceivers();
+    members.change(now -> sameLegs(now) ? withOffsets(now, position) : now);
+  }
+
+  private MemberSet withOffsets(MemberSet now, long position) {
+    MemberSet next = now;
+    for (MirrorLeg leg : rebuilding) {
+      if (now.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
+          && r.recoveryOffset() < position) {
+        next =
+            next.with(
+                leg.member(),
+                l -> l.with(new MemberState.Recovering(position, false, r.replacement())));
+      }
+    }
+    return next;
+  }
+
+  /**
+   * Copies the next checksum pages to the members that are being rebuilt. The checksums are copied
+   * after the data.
+   *
+   * @return whether more pages remain, in which case {@link #finish} has to wait
+   */
+  public boolean copyChecksums() throws IOException {
+    if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
+      return false;
+    }
+    checksumPage = checksums.copyFrom(checksumPage);
+    return checksumPage >= 0;
+  }
+
+  /**
+   * Completes the pass. Flushes the copied data, and marks the rebuilt members as in sync.
+   *
+   * @return false if another pass is needed, because chunks became dirty or the members changed
+   */
+  public boolean finish() throws IOException {
+    closeChunk(true);
+    try {
+      return activateIfDone();
+    } finally {
+      syncGate.release();
+    }
+  }
+
+  private boolean activateIfDone() throws IOException {
+    writes.flushReceivers();
+    List<Member> filled = set.recovering().stream().map(MirrorLeg::member).toList();
+    if (filled.isEmpty()) {
+      return bitmap.neededChunks() == 0;
+    }
+    checksums.damage().replicate();
+    boolean[] activated = {false};
+    members.change(now -> {
+      // If any of these checks fails, there may be new dirty chunks that were not copied.
+      activated[0] = sameLegs(now) && bitmap.neededChunks() == 0 && cluster.deaths() == deaths;
+      return activated[0] ? activate(now, filled) : now;
+    });
+    return activated[0];
+  }
+
+  /** Ends the pass early. The chunk that was being copied still needs a resync. */
+  public void abort() {
+    closeChunk(false);
+    syncGate.release();
+  }
+
+  /**
+   * Skips the rest of the current chunk, which still needs a resync.
+   *
+   * @return the first sector after the chunk
+   */
+  public long skipChunk() {
+    long end = geometry.chunkRange(openChunk).end();
+    closeChunk(false);
+    return end;
+  }
+
+  /**
+   * Fails the members that are being rebuilt. Called when the source member cannot be read and no other member has the data.
+   */
+  public void failRebuild(IOException cause) throws IOException {
+    closeChunk(false);
+    members.change(now -> {
+      var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
+      MemberSet next = now;
+      for (MirrorLeg leg : now.recovering()) {
+        next = next.with(leg.member(), l -> l.with(stopped));
+      }
+      return next;
+    });
+  }
+
+  private void closeChunk(boolean copied) {
+    if (openChunk >= 0) {
+      if (copied && openUntracked) {
+        discardChecksums(openChunk);
+      }
+      bitmap.endSync(openChunk, copied);
+      openChunk = -1;
+    }
+  }
+
+  private void discardChecksums(long chunk) {
+    checksums.forget(geometry.chunkRange(chunk));
+    checksums
+        .kept()
+        .ifPresent(
+            kept -> checksums.reconciler().setBlank(kept, geometry.chunkRange(chunk), false));
+  }
+
+  private static MemberSet activate(MemberSet now, List<Member> filled) {
+    List<MirrorLeg> legs = new ArrayList<>();
+    for (MirrorLeg leg : now.legs()) {
+      boolean done = leg.isRecovering() && filled.contains(leg.member());
+      legs.add(
+          isReplaced(leg, now, filled)
+              ? leg.with(new MemberState.Faulty("replaced"))
+              : done ? leg.with(new MemberState.InSync()) : leg);
+    }
+    return now.withLegs(ImmutableList.copyOf(legs));
+  }
+
+  /**
+   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member need not be in sync: it may have lost writes since the replacement began, and may itself be under rebuild.
+   */
+  private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
+    return leg.receives()
+        && now.legs().stream()
+            .anyMatch(other ->
+                other.member() != leg.member()
+                    && other.role() == leg.role()
+                    && filled.contains(other.member())
+                    && other.state() instanceof MemberState.Recovering r
+                    && r.replacement());
+  }
+
+  private static MemberState.Recovering recoveryOf(MirrorLeg leg) {
+    return (MemberState.Recovering) leg.state();
+  }
+}

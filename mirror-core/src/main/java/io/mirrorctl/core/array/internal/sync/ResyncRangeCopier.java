@@ -1,0 +1,505 @@
+package io.mirrorctl.core.array.internal.sync;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.PostLeaseWriteImpact;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
+import io.mirrorctl.core.array.internal.integrity.MemberCopyReconciler;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
+import io.mirrorctl.core.array.internal.io.ReadRepair;
+import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The step of a resync or rebuild that copies one range between members. The source is the member that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked during the copy, so no write can intervene. A target member that returns an error is marked as faulty. If the source cannot be read, the data is read from the next member. An unreadable source is repaired if possible, and is otherwise marked as faulty. A member that is being rebuilt receives all readable data, and records the unreadable sectors in its bad-block log. If the array has checksums, {@link MemberCopyReconciler} writes the correct data to the source before the copy.
+ */
+public final class ResyncRangeCopier {
+  /**
+   * The number of times that a source may fail checksum verification before its data is copied
+   * without verification.
+   */
+  private static final int MAX_ATTEMPTS = 3;
+
+  private final MaxMemberSectorSize unit;
+  private final RangeLock ranges;
+  private final MemberWriteDispatcher writes;
+  private final MetadataAreaLocator areas;
+  private final ClusterPort cluster;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
+  private final ReadRepair repair;
+  private final ArrayChecksums checksums;
+  private final ReadBalancingStrategy policy;
+  private final LateWriteRanges late;
+  private final Executor io;
+
+  public ResyncRangeCopier(
+      ReadBalancingStrategy policy,
+      MaxMemberSectorSize unit,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
+      RangeLock ranges,
+      MemberWriteDispatcher writes,
+      MetadataAreaLocator areas,
+      ClusterPort cluster,
+      Env env,
+      ReadRepair repair,
+      ArrayChecksums checksums) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.areas = areas;
+    this.cluster = cluster;
+    this.members = members;
+    this.gate = gate;
+    this.repair = repair;
+    this.checksums = checksums;
+    this.policy = policy;
+    this.late = new LateWriteRanges(cluster.late());
+    this.io = env.io();
+  }
+
+  private enum Result {
+    DONE,
+    /** The set of members has changed, and the caller must retry. */
+    CHANGED,
+    /** The range cannot be read as a whole, and must be copied piece by piece. */
+    SICK,
+    /** The source does not have the expected checksums, so nothing was copied. */
+    SUSPECT
+  }
+
+  /**
+   * Makes the targets identical to the source in a range that lies within one read unit.
+   *
+   * @param goesOn returns whether to continue. The condition is checked between pieces, because
+   *     each piece may take a long time
+   * @return true if every wanted target now holds the data; false if the set of members has changed
+   *     and the caller must retry
+   */
+  boolean copy(SectorRange range, Predicate<MirrorLeg> wanted, BooleanSupplier goesOn)
+      throws IOException {
+    Result whole = copyWhole(range, wanted);
+    if (whole != Result.SICK) {
+      return whole == Result.DONE;
+    }
+    for (long at = range.start(); at < range.end(); ) {
+      SectorRange piece = pieceAt(at, range.end());
+      if (!goesOn.getAsBoolean() || copyWhole(piece, wanted) != Result.DONE) {
+        return false;
+      }
+      at = piece.end();
+    }
+    return true;
+  }
+
+  private SectorRange pieceAt(long start, long end) {
+    long step = pieceSectors();
+    return new SectorRange(start, Math.min(end, (start / step + 1) * step));
+  }
+
+  private long pieceSectors() {
+    return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
+  }
+
+  private Result copyWhole(SectorRange range, Predicate<MirrorLeg> wanted) throws IOException {
+    ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
+    try (var _ = ranges.acquire(range)) {
+      BadBlockLog all = BadBlockLog.of(range);
+      // A member with larger sectors may have been added since the bad blocks were logged.
+      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
+      List<MirrorLeg> filled =
+          targets(members.current(), null, wanted.and(MirrorLeg::isRecovering));
+      Result result = logBadBlocks(lost, filled) ? Result.DONE : Result.CHANGED;
+      for (SectorRange part : members.current().splitAtBadBlocks(all.without(lost))) {
+        for (SectorRange piece : late.split(part)) {
+          if (result == Result.DONE) {
+            result = copyHeld(piece, wanted, buffer.clear().limit((int) piece.lengthBytes()));
+          }
+        }
+      }
+      if (result == Result.DONE) {
+        late.copied(range);
+      }
+      return result;
+    } finally {
+      buffers.release(buffer);
+    }
+  }
+
+  /**
+   * Records the lost sectors in the bad-block logs of the target members, and returns whether all targets have logged the sectors. On a clustered array, all nodes must take part in a change to a bad-block log. A member whose log has no room for the sectors is marked as faulty.
+   */
+  private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
+    List<Member> lacking =
+        targets.stream()
+            .map(MirrorLeg::member)
+            .filter(member -> !member.isFullyLogged(lost))
+            .toList();
+    if (lacking.isEmpty()) {
+      return true;
+    }
+    for (Member member : lacking) {
+      boolean isNoted = canLog(member) && member.logsMissingData() && member.logMissing(lost);
+      if (!isNoted) {
+        members.lacks(member, lost);
+      }
+    }
+    members.awaitSettled();
+    return lacking.stream().allMatch(member -> member.isFullyLogged(lost));
+  }
+
+  private Result copyHeld(SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer)
+      throws IOException {
+    Optional<ChecksumSubsystem> kept = checksums.kept();
+    BlockChecksums expected =
+        kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);
+    boolean equalizes = members.current().inSync().stream().anyMatch(wanted);
+    Result result =
+        kept.isPresent() && needsComparison(range, expected, equalizes)
+            ? Result.SUSPECT
+            : copyHeld(range, wanted, buffer.duplicate(), expected);
+    for (int attempt = 0; result == Result.SUSPECT && attempt < MAX_ATTEMPTS; attempt++) {
+      result =
+          copyHeld(
+              range,
+              wanted,
+              buffer.duplicate(),
+              reconcileHeld(kept.orElseThrow(), range, equalizes));
+    }
+    if (result != Result.SUSPECT) {
+      return result;
+    }
+    checksums.damage().uncertain(BadBlockLog.of(range));
+    return copyHeld(range, wanted, buffer, BlockChecksums.EMPTY);
+  }
+
+  /**
+   * Returns whether the members must be compared with each other. A comparison can be necessary because the source may hold incorrect data even if it matches the expected checksums.
+   */
+  private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
+      throws IOException {
+    if (checksums.damage().isListed(range)) {
+      return true;
+    }
+    List<MirrorLeg> inSync = members.readable();
+    if (!equalizes
+        && (inSync.size() < 2
+            || (!cluster.isShared() && ChecksumBlockSectorConverter.areAllKnown(expected)))) {
+      return false;
+    }
+    gate.enter();
+    try {
+      return !members.readable().stream().allMatch(leg -> ParallelMemberIo.isHole(leg, range));
+    } finally {
+      gate.exit();
+    }
+  }
+
+  /**
+   * Resolves differences between the in-sync members in a range that the pass does not copy.
+   */
+  void reconcile(ChecksumSubsystem kept, SectorRange range) throws IOException {
+    AlignedRangeSplitter.forEach(
+        range.startBytes(),
+        range.startBytes() + range.lengthBytes(),
+        ReadBalancingStrategy.UNIT_BYTES,
+        (at, length) -> {
+          SectorRange piece = SectorRange.coveringBytes(at, length);
+          try (var _ = ranges.acquire(piece)) {
+            for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(piece))) {
+              var _ = reconcileHeld(kept, part, true);
+            }
+          }
+        });
+  }
+
+  /**
+   * Reconciles the members in a locked range, and returns the checksums of the data that was
+   * selected as correct.
+   */
+  private BlockChecksums reconcileHeld(
+      ChecksumSubsystem kept, SectorRange range, boolean equalizes) throws IOException {
+    BlockChecksums selected = BlockChecksums.none(range);
+    checksums
+        .reconciler()
+        .reconcile(
+            kept,
+            range,
+            part -> source(members.current(), part),
+            equalizes,
+            (offset, data) -> {
+              BlockChecksums values = BlockChecksums.of(offset, data);
+              for (long block = values.first(); block < values.end(); block++) {
+                selected.set(block, values.get(block));
+              }
+            });
+    return selected;
+  }
+
+  private Result copyHeld(
+      SectorRange range, Predicate<MirrorLeg> wanted, ByteBuffer buffer, BlockChecksums expected)
+      throws IOException {
+    List<ParallelMemberIo.Failure> failures = List.of();
+    Optional<ParallelMemberIo.Failure> unreadable = Optional.empty();
+    Map<Member, BadBlockLog> overwritten;
+    MemberSet set;
+    MirrorLeg source;
+    gate.enter();
+    try {
+      set = members.current();
+      source = source(set, range).orElse(null);
+      List<MirrorLeg> targets = targets(set, source, wanted);
+      if (targets.isEmpty()) {
+        return Result.DONE;
+      }
+      if (source != null
+          && source.member().discardsToZeroes()
+          && ParallelMemberIo.isHole(source, range)) {
+        if (expected.contradictsZeroes()) {
+          return Result.SUSPECT;
+        }
+        failures = ParallelMemberIo.run(targets, leg -> zero(leg, range), io);
+      } else if (source != null) {
+        unreadable =
+            ParallelMemberIo.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
+        if (unreadable.isEmpty()) {
+          if (expected.contradicts(range.startBytes(), buffer.flip())) {
+            return Result.SUSPECT;
+          }
+          failures = writeToTargets(targets, range, buffer);
+        }
+      }
+      overwritten = overwritten(targets, BadBlockLog.of(range));
+    } finally {
+      gate.exit();
+    }
+    if (source == null || unreadable.isPresent()) {
+      return copyByPieces(range, wanted, buffer.clear(), unreadable, set, expected);
+    }
+    return completeCopy(failures, overwritten);
+  }
+
+  /**
+   * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must
+   * have entered the {@code MemberIoQuiesceGate}.
+   */
+  private static Map<Member, BadBlockLog> overwritten(
+      List<MirrorLeg> targets, BadBlockLog sectors) {
+    Map<Member, BadBlockLog> all = new LinkedHashMap<>();
+    targets.forEach(leg -> all.put(leg.member(), leg.member().overwrittenAmong(sectors)));
+    return all;
+  }
+
+  private Result completeCopy(
+      List<ParallelMemberIo.Failure> failures, Map<Member, BadBlockLog> overwritten)
+      throws IOException {
+    if (!failures.isEmpty()) {
+      failures.forEach(writes::lose);
+      return Result.CHANGED;
+    }
+    members.unlog(overwritten);
+    return Result.DONE;
+  }
+
+  /**
+   * Copies a range for which no single member has all the data. Each piece of the range is read from the member that normally serves that piece. Nothing is written if the set of members changes during the copy, because a different member may then serve the reads.
+   * @param unreadable the source's read error; empty if no member holds the whole range
+   */
+  private Result copyByPieces(
+      SectorRange range,
+      Predicate<MirrorLeg> wanted,
+      ByteBuffer buffer,
+      Optional<ParallelMemberIo.Failure> unreadable,
+      MemberSet set,
+      BlockChecksums expected)
+      throws IOException {
+    buffer.limit((int) range.lengthBytes());
+    MirrorLeg mended = unreadable.map(ParallelMemberIo.Failure::leg).orElse(null);
+    BadBlockLog lost = BadBlockLog.EMPTY;
+    List<MirrorLeg> asked = targets(set, mended, wanted);
+    boolean salvages =
+        !asked.isEmpty() && asked.stream().allMatch(leg -> canRecordBadBlocks(leg, range));
+    if (salvages) {
+      if (range.end() - range.start() > pieceSectors()) {
+        return Result.SICK;
+      }
+      lost = repair.salvage(unreadable, range.startBytes(), buffer);
+    } else if (unreadable.isPresent()) {
+      repair.readInWindow(unreadable.get(), range.startBytes(), buffer);
+    } else {
+      repair.gather(range.startBytes(), buffer);
+    }
+    buffer.clear().limit((int) range.lengthBytes());
+    if (lost.isEmpty() && expected.contradicts(range.startBytes(), buffer)) {
+      return Result.SUSPECT;
+    }
+    List<ParallelMemberIo.Failure> failures = new ArrayList<>();
+    BadBlockLog readable = BadBlockLog.of(range).without(lost);
+    Map<Member, BadBlockLog> overwritten;
+    List<MirrorLeg> targets;
+    gate.enter();
+    try {
+      if (members.current() != set) {
+        return Result.CHANGED;
+      }
+      targets =
+          targets(set, mended, wanted).stream()
+              .filter(leg ->
+                  !salvages
+                      || !isAlone(
+                          set, leg)) // The only in-sync member would just receive its own data.
+              .toList();
+      for (SectorRange part : readable.ranges()) {
+        int at = (int) (part.startBytes() - range.startBytes());
+        failures.addAll(writeToTargets(targets, part, buffer.slice(at, (int) part.lengthBytes())));
+      }
+      overwritten = overwritten(targets, readable);
+    } finally {
+      gate.exit();
+    }
+    if (completeCopy(failures, overwritten) != Result.DONE) {
+      return Result.CHANGED;
+    }
+    for (MirrorLeg leg : targets) {
+      if (leg.isInSync() && !leg.member().isFullyLogged(lost)) {
+        throw new DeviceException(IoFailure.MEDIUM, "no member can read sectors " + lost.ranges());
+      }
+    }
+    return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;
+  }
+
+  /**
+   * Returns whether the member's bad-block log already lists this range or can accept it. Only a member that is being rebuilt can accept a new range.
+   */
+  private boolean canRecordBadBlocks(MirrorLeg leg, SectorRange range) {
+    Member member = leg.member();
+    return (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()))
+        && canLog(member);
+  }
+
+  private boolean canLog(Member member) {
+    Superblock own = member.superblock();
+    return own.has(SuperblockFeature.CLUSTERED)
+        ? member.allowLog(areas.slotArea(own))
+        : member.logsMissingData();
+  }
+
+  private static boolean isAlone(MemberSet set, MirrorLeg leg) {
+    return leg.isInSync() && set.inSync().size() == 1;
+  }
+
+  private List<MirrorLeg> targets(
+      MemberSet set, @Nullable MirrorLeg source, Predicate<MirrorLeg> wanted) {
+    return set.receiving().stream()
+        .filter(leg -> source == null || leg.member() != source.member())
+        .filter(wanted)
+        .filter(leg -> !members.isCondemned(leg.member()))
+        .toList();
+  }
+
+  /**
+   * Returns the source member for copying the range. The source is chosen as for a read, but only from members that have valid data for the whole range. Members without a late write in the range are preferred.
+   */
+  private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
+    Predicate<MirrorLeg> whole =
+        leg ->
+            !members.isCondemned(leg.member())
+                && leg.member().isGood(range.startBytes(), range.lengthBytes());
+    return reader(set, range, whole.and(leg -> !late.affects(leg.member().uuid(), range)))
+        .or(() -> reader(set, range, whole));
+  }
+
+  private Optional<MirrorLeg> reader(
+      MemberSet set, SectorRange range, Predicate<MirrorLeg> usable) {
+    return policy.choose(set, range.startBytes() / ReadBalancingStrategy.UNIT_BYTES, false, usable);
+  }
+
+  private static void zero(MirrorLeg leg, SectorRange range) throws IOException {
+    leg.member().writeZeroes(range.startBytes(), range.lengthBytes(), WriteOption.NONE);
+  }
+
+  private List<ParallelMemberIo.Failure> writeToTargets(
+      List<MirrorLeg> targets, SectorRange range, ByteBuffer data) {
+    return targets.isEmpty()
+        ? List.of()
+        : ParallelMemberIo.run(
+            targets,
+            leg -> leg.member().write(range.startBytes(), data.duplicate(), WriteOption.NONE),
+            io);
+  }
+
+  /**
+   * The ranges in which this node's late writes may have overwritten newer data, grouped by member. A late write is a write that completed after the node's lease had expired. The first copy of an affected range reads from a member that had no late write there, if such a member exists. Later copies of the range use the member that serves reads, just as all other nodes do (invariant I10).
+   *
+   * <p>Threading: the same as for {@link ResyncRangeCopier}.
+   */
+  private static final class LateWriteRanges {
+    private final Map<UUID, BadBlockLog> byMember = new HashMap<>();
+
+    LateWriteRanges(Optional<PostLeaseWriteImpact> effects) {
+      effects
+          .filter(PostLeaseWriteImpact::takenOver)
+          .ifPresent(late ->
+              late.data()
+                  .asMap()
+                  .forEach((member, sectors) ->
+                      byMember.put(
+                          member, BadBlockLog.of(sectors).inUnitsOf(BadBlocks.PIECE_SECTORS))));
+    }
+
+    /**
+     * Splits the range at the boundaries of late writes (writes that completed after their node's lease had expired). After the split, no part is only partly covered by a late write on any member.
+     */
+    List<SectorRange> split(SectorRange range) {
+      return BadBlockLog.of(range).cutBy(byMember.values());
+    }
+
+    /**
+     * Returns whether the given member received a late write in the range. A late write is one that completed after the writer's lease had expired.
+     */
+    boolean affects(UUID member, SectorRange range) {
+      return byMember.getOrDefault(member, BadBlockLog.EMPTY).overlaps(range);
+    }
+
+    /** Records that all members now hold the same data in the range. */
+    void copied(SectorRange range) {
+      byMember.replaceAll((_, late) -> late.without(range));
+    }
+  }
+}

@@ -1,0 +1,105 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoLease;
+import io.mirrorctl.core.block.SectorRange;
+import java.util.Map;
+import java.util.UUID;
+
+/**
+ * The node's I/O lease for the members of one array. This class also records the writes that
+ * completed after the lease had expired.
+ */
+final class ArrayIoLease implements IoLease {
+  private final IoLeaseGate gate;
+  private final PostLeaseWriteRegistry late;
+  private volatile UUID array;
+  private volatile Map<String, SectorRange> harmless = Map.of();
+
+  ArrayIoLease(IoLeaseGate gate, PostLeaseWriteRegistry late) {
+    this.gate = gate;
+    this.late = late;
+  }
+
+  /**
+   * Sets the identity of the array. Must be called before anything is written.
+   *
+   * @param claims the location of the ownership records on each disk. A write to an ownership
+   *     record is harmless even if it completes after the lease has expired, because readers know
+   *     the limits of an ownership record's reliability
+   */
+  void setArray(UUID uuid, Map<String, SectorRange> claims) {
+    array = uuid;
+    harmless = Map.copyOf(claims);
+  }
+
+  /**
+   * Returns a lease for callers that only read. Reads change nothing, so the node never waits for a read under this lease to complete.
+   */
+  IoLease readOnly() {
+    return new IoLease() {
+      @Override
+      public void await() throws DeviceException {
+        gate.await();
+      }
+
+      @Override
+      public boolean isValid() {
+        return gate.isValid();
+      }
+
+      @Override
+      public void reportLateWrite(String device, SectorRange range) {
+        throw new IllegalStateException("a write to " + device + " under a read-only lease");
+      }
+    };
+  }
+
+  @Override
+  public void await() throws DeviceException {
+    gate.await();
+  }
+
+  @Override
+  public void submit() throws DeviceException {
+    gate.submit();
+  }
+
+  @Override
+  public boolean trySubmit() {
+    return gate.trySubmit();
+  }
+
+  @Override
+  public boolean isValid() {
+    return gate.isValid();
+  }
+
+  @Override
+  public void returned() {
+    gate.returned();
+  }
+
+  @Override
+  public void abandoned(int requests) {
+    gate.abandoned(requests);
+  }
+
+  @Override
+  public void abandonedReturned() {
+    gate.abandonedReturned();
+  }
+
+  @Override
+  public void reportLateWrite(String device, SectorRange range) {
+    SectorRange claims = harmless.get(device);
+    if (claims != null && claims.contains(range)) {
+      return;
+    }
+    gate.reportLateWrite(device, range);
+    UUID known = array;
+    if (known != null) {
+      late.add(known, device, range);
+    }
+  }
+}

@@ -1,0 +1,295 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ClusterPort.Permit;
+import io.mirrorctl.core.array.ClusterPort.Window;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.message.BroadcastChannel;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
+import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
+import io.mirrorctl.dlm.message.ResyncWindows;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The source of permits to copy data between members. While this node holds a permit, no other node copies data. A permit also lets the node announce the ranges that it is copying (docs/protocols/array.md, Copying). A resync holds the lock named {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When a resyncing node blocks an EX request, it therefore knows that a repair is waiting.
+ *
+ * <p>Threading: may be called from any thread except the event loop.
+ */
+final class ClusterResyncPermitIssuer {
+  private static final System.Logger LOG = DlmLogger.of(ClusterResyncPermitIssuer.class);
+  static final String RESOURCE = "resync";
+
+  /**
+   * The maximum size of a resync window. The limit is 1 GiB, so that one entry in the window's mask
+   * covers at most 4 MiB.
+   */
+  private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
+
+  private enum Kind {
+    RESYNC,
+    CHECK,
+    FILL,
+    REPAIR;
+
+    private LockRequest request() {
+      return switch (this) {
+        case RESYNC -> LockRequest.to(LockMode.PW);
+        case CHECK -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.CHECKS);
+        case FILL -> LockRequest.to(LockMode.PW).noting(ResyncLockHolder.FILLS);
+        case REPAIR -> LockRequest.to(LockMode.EX);
+      };
+    }
+  }
+
+  private final BitmapSlotLocks slots;
+  private final BroadcastChannel channel;
+  private final Lock lock;
+
+  /**
+   * The initial request for the lock, in null (NL) mode. Holding the lock in NL mode makes every
+   * later request a conversion. The lock manager serves conversions in order and before new
+   * requests.
+   */
+  private final CompletableFuture<LockOutcome> first;
+
+  /** Guards the fields that follow. */
+  private final ReentrantLock local = new ReentrantLock();
+
+  private final Condition changed = local.newCondition();
+  private boolean taken;
+  private boolean resyncWaits;
+  private boolean stopped;
+
+  /** The number of repairs on this node that are waiting for a permit. */
+  private final AtomicInteger repairs = new AtomicInteger();
+
+  /** Whether a repair on another node is waiting. */
+  private volatile boolean wanted;
+
+  ClusterResyncPermitIssuer(Lockspace lockspace, BitmapSlotLocks slots, BroadcastChannel channel) {
+    this.slots = slots;
+    this.channel = channel;
+    this.lock = lockspace.lock(RESOURCE, mode -> wanted |= mode == LockMode.EX);
+    this.first = lock.convert(LockMode.NL);
+  }
+
+  /** Waits for a permit to resync or rebuild. Repairs on this node take precedence. */
+  Permit resync() throws IOException, InterruptedException {
+    return turn(Kind.RESYNC);
+  }
+
+  /** Waits for a permit to run a check. Repairs on this node take precedence. */
+  Permit check() throws IOException, InterruptedException {
+    return turn(Kind.CHECK);
+  }
+
+  /** Waits for a permit to compute checksums. Repairs on this node take precedence. */
+  Permit fill() throws IOException, InterruptedException {
+    return turn(Kind.FILL);
+  }
+
+  private Permit turn(Kind kind) throws IOException, InterruptedException {
+    Optional<Permit> permit = Optional.empty();
+    while (permit.isEmpty()) {
+      local.lockInterruptibly();
+      try {
+        while (!stopped && (taken || repairs.get() > 0)) {
+          changed.await();
+        }
+        take();
+      } finally {
+        local.unlock();
+      }
+      permit = acquireLock(kind);
+    }
+    return permit.get();
+  }
+
+  /** Waits for a permit to repair. */
+  Permit repair() throws IOException, InterruptedException {
+    local.lockInterruptibly();
+    try {
+      repairs.incrementAndGet();
+      try {
+        if (resyncWaits) {
+          lock.cancel();
+        }
+        while (!stopped && taken) {
+          changed.await();
+        }
+        take();
+      } finally {
+        repairs.decrementAndGet();
+        changed.signalAll();
+      }
+    } finally {
+      local.unlock();
+    }
+    return acquireLock(Kind.REPAIR)
+        .orElseThrow(() -> new IOException("the array is being stopped"));
+  }
+
+  /**
+   * Reserves the right to request the cluster lock. Only one thread on this node has that right at
+   * a time. The caller must hold {@link #local}.
+   */
+  private void take() throws IOException {
+    if (stopped) {
+      throw new IOException("the array is being stopped");
+    }
+    taken = true;
+  }
+
+  /** Acquires the cluster lock. Returns an empty result if the request was cancelled. */
+  private Optional<Permit> acquireLock(Kind kind) throws IOException, InterruptedException {
+    boolean begun = false;
+    try {
+      LockOutcome _ = Await.interruptibly(first, "waiting to copy");
+      CompletableFuture<LockOutcome> asked = request(kind);
+      try {
+        LockOutcome outcome = Await.interruptibly(asked, "waiting to copy");
+        begun = outcome instanceof LockOutcome.Granted;
+        if (begun) {
+          return Optional.of(new Turn(kind));
+        }
+        if (outcome instanceof LockOutcome.Cancelled) {
+          return Optional.empty();
+        }
+        throw new IOException("the resync lock was not granted: " + outcome);
+      } catch (InterruptedException e) {
+        lock.cancel();
+        if (Await.done(asked, "waiting to copy") instanceof LockOutcome.Granted) {
+          releaseLock();
+        }
+        throw e;
+      }
+    } finally {
+      asked(!begun);
+    }
+  }
+
+  private CompletableFuture<LockOutcome> request(Kind kind) throws IOException {
+    local.lock();
+    try {
+      if (stopped) {
+        throw new IOException("the array is being stopped");
+      }
+      wanted = false;
+      resyncWaits = kind != Kind.REPAIR;
+      CompletableFuture<LockOutcome> asked = lock.convert(kind.request());
+      if (resyncWaits && repairs.get() > 0) {
+        lock.cancel();
+      }
+      return asked;
+    } finally {
+      local.unlock();
+    }
+  }
+
+  private void asked(boolean givenBack) {
+    local.lock();
+    try {
+      resyncWaits = false;
+      taken &= !givenBack;
+      changed.signalAll();
+    } finally {
+      local.unlock();
+    }
+  }
+
+  /** Makes all waiting and future requests for a permit fail with an exception. */
+  void stop() {
+    local.lock();
+    try {
+      stopped = true;
+      lock.cancel();
+      changed.signalAll();
+    } finally {
+      local.unlock();
+    }
+  }
+
+  private void releaseLock() throws IOException {
+    LockOutcome _ = Await.done(lock.convert(LockMode.NL), "releasing the resync lock");
+  }
+
+  private void broadcast(ClusterMessage message) throws IOException {
+    var _ = ArrayChangeClusterLock.answers(message, channel.send(message).outcome());
+  }
+
+  /**
+   * A granted permit to copy data between members. One thread at a time uses the permit. The permit
+   * must not be closed during a call to {@code announce}.
+   */
+  private final class Turn implements Permit {
+    private final Kind kind;
+    private boolean announced;
+    private boolean over;
+
+    private Turn(Kind kind) {
+      this.kind = kind;
+    }
+
+    @Override
+    public void announce(List<Window> windows) throws IOException {
+      if (windows.isEmpty()) {
+        finish();
+        return;
+      }
+      announced = true;
+      slots.publish(
+          new BitmapSlotLockValueBlock(true, windows.stream().map(Window::range).toList()));
+      broadcast(new Resyncing(ResyncWindows.of(windows)));
+    }
+
+    private void finish() throws IOException {
+      if (announced) {
+        slots.publish(new BitmapSlotLockValueBlock(true, List.of()));
+        broadcast(new ResyncFinished());
+        announced = false;
+      }
+    }
+
+    @Override
+    public long windowSectors() {
+      return MAX_WINDOW_SECTORS;
+    }
+
+    @Override
+    public boolean isWanted() {
+      return kind != Kind.REPAIR && (wanted || repairs.get() > 0);
+    }
+
+    @Override
+    public void close() {
+      if (over) {
+        return;
+      }
+      over = true;
+      try {
+        finish();
+        releaseLock();
+      } catch (IOException e) {
+        // The release fails only if this node no longer participates in the array, which the other
+        // nodes detect.
+        LOG.log(Level.WARNING, "the resync lock was not released cleanly: {0}", e.getMessage());
+      } finally {
+        asked(true);
+      }
+    }
+  }
+}

@@ -1,0 +1,71 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOwner;
+import io.mirrorctl.dlm.lock.LockTable;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.Comparator;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * The node that is resyncing, rebuilding or checking an array, or is next in line to do so.
+ *
+ * @param slot the node's slot
+ */
+public record ResyncLockHolder(int slot, Work work) {
+  /**
+   * The annotation that a node attaches to the resync lock during a consistency check. Nodes of
+   * earlier releases attach no annotation.
+   */
+  static final Bytes CHECKS = Bytes.utf8("check");
+
+  /** The annotation that a node attaches to the resync lock during the computation of checksums. */
+  static final Bytes FILLS = Bytes.utf8("checksums");
+
+  /** The kind of work that a node does while it holds the resync lock. */
+  public enum Work {
+    COPY,
+    CHECK,
+    /** The node computes checksums. */
+    FILL
+  }
+
+  /**
+   * Finds the node that holds or is waiting for the resync lock. Repairs of read errors are
+   * ignored. A node that computes checksums is returned only if no other work is waiting.
+   *
+   * @param table a lock table that contains {@link ClusterResyncPermitIssuer#RESOURCE}
+   */
+  static Optional<ResyncLockHolder> in(LockTable table) {
+    return table.resources().stream()
+        .filter(lock -> lock.name().equals(ClusterResyncPermitIssuer.RESOURCE))
+        .flatMap(
+            lock -> inTurns(lock).map(owner -> new ResyncLockHolder(owner.slot(), work(lock, owner))))
+        .sorted(Comparator.comparing(copier -> copier.work() == Work.FILL))
+        .findFirst();
+  }
+
+  private static Stream<LockOwner> inTurns(LockTable.Resource lock) {
+    return Stream.concat(
+        lock.held().stream().filter(held -> held.mode() == LockMode.PW).map(LockTable.Held::owner),
+        lock.waiting().stream()
+            .filter(waiting -> waiting.wanted() == LockMode.PW)
+            .map(LockTable.Waiting::owner));
+  }
+
+  /**
+   * Returns the kind of work that a lock owner does, based on the annotation that the owner
+   * attached to the lock. A waiting node also has an annotation, because a waiting node holds the
+   * lock in null (NL) mode.
+   */
+  private static Work work(LockTable.Resource lock, LockOwner owner) {
+    Bytes note =
+        lock.held().stream()
+            .filter(held -> held.owner().equals(owner))
+            .map(LockTable.Held::note)
+            .findFirst()
+            .orElse(Bytes.EMPTY);
+    return note.equals(FILLS) ? Work.FILL : note.equals(CHECKS) ? Work.CHECK : Work.COPY;
+  }
+}

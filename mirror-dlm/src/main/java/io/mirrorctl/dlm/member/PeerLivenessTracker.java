@@ -1,0 +1,293 @@
+package io.mirrorctl.dlm.member;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.Comparators;
+import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
+import io.mirrorctl.dlm.store.StoreEntry;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Collectors;
+
+/**
+ * A tracker of the members' liveness as seen by this node. The tracker records when each member last renewed its lease. The tracker also records which members can no longer renew their leases, because they have lost their session or were ejected.
+ *
+ * <p>This node always learns of a lease renewal later than the member sent it. This node can miss only those renewals that were sent before it connected or reconnected. A member's lease has therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the lease duration.
+ *
+ * <p>The end of a session does not imply that the lease has expired. If a write arrives through a ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper leader may therefore end a session whose lease is still valid.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class PeerLivenessTracker {
+  private static final class PeerState {
+    private long seenNanos;
+
+    /**
+     * The longest interval between lease renewals that counts as normal. The interval is unlimited
+     * for a member that has announced its own departure.
+     */
+    private long maxSilenceNanos = Long.MAX_VALUE;
+
+    private Optional<Long> missedNanos = Optional.empty();
+    private Optional<Long> awayNanos = Optional.empty();
+    private int renewals;
+    private boolean readRequested;
+    private boolean gone;
+    private Optional<String> poison = Optional.empty();
+    private Optional<MemberRecord> record = Optional.empty();
+  }
+
+  private final Store store;
+  private final FailStopEventLoop loop;
+  private final Ticker ticker;
+  private final Runnable changed;
+  private final LeaseVersionTracker versions;
+  private final Map<Incarnation, PeerState> tracks = new HashMap<>();
+
+  /**
+   * Creates a tracker that knows no members yet.
+   *
+   * @param changed called when a node is found to be alive or unable to renew its lease, or when
+   *     its record has been read
+   */
+  PeerLivenessTracker(Store store, FailStopEventLoop loop, Ticker ticker, Runnable changed) {
+    this.store = store;
+    this.loop = loop;
+    this.ticker = ticker;
+    this.changed = changed;
+    this.versions = new LeaseVersionTracker(store, loop, ticker, changed);
+  }
+
+  /** Starts tracking the members of the given view. */
+  void follow(ClusterView view) {
+    tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
+    tracks.values().forEach(track -> track.maxSilenceNanos = Long.MAX_VALUE);
+    for (MembershipViewEntry member : view.members()) {
+      if (member.takesPart()) {
+        track(member.id()).maxSilenceNanos =
+            Duration.ofMillis(member.timeoutMillis()).dividedBy(2).toNanos();
+      }
+    }
+    for (Incarnation id : view.active()) {
+      if (!track(id).readRequested) {
+        readMemberEntry(id);
+      }
+    }
+    versions.retain(tracks.keySet());
+  }
+
+  /**
+   * Discards all observations after a reconnection, because this node missed every change that
+   * happened during the disconnection.
+   */
+  void reconnected(ClusterView view) {
+    tracks.clear();
+    versions.reconnected();
+    follow(view);
+  }
+
+  void onChange(StoreChangeEvent change) {
+    MembershipZnodes.below(MembershipZnodes.LEASES, change.path())
+        .ifPresent(id -> onLeaseChange(id, change.kind()));
+    MembershipZnodes.below(MembershipZnodes.NODES, change.path())
+        .ifPresent(id -> onNodeChange(id, change.kind()));
+  }
+
+  private void onLeaseChange(Incarnation id, StoreChangeEvent.Kind kind) {
+    PeerState track = track(id);
+    switch (kind) {
+      case CREATED -> track.seenNanos = ticker.read();
+      case CHANGED -> {
+        long now = ticker.read();
+        if (now - track.seenNanos > track.maxSilenceNanos) {
+          track.missedNanos = Optional.of(now);
+        }
+        track.seenNanos = now;
+        versions.renewed(id);
+        if (track.renewals++ == 0) {
+          changed.run();
+        }
+      }
+      case DELETED -> markSessionEnded(track);
+    }
+  }
+
+  private void onNodeChange(Incarnation id, StoreChangeEvent.Kind kind) {
+    switch (kind) {
+      case CREATED, CHANGED -> readMemberEntry(id);
+      case DELETED -> markSessionEnded(track(id));
+    }
+  }
+
+  private PeerState track(Incarnation id) {
+    return tracks.computeIfAbsent(
+        id,
+        _ -> {
+          PeerState track = new PeerState();
+          track.seenNanos = ticker.read();
+          return track;
+        });
+  }
+
+  private void markSessionEnded(PeerState track) {
+    if (!track.gone) {
+      track.gone = true;
+      markUnableToRenew(track);
+      changed.run();
+    }
+  }
+
+  private void markUnableToRenew(PeerState track) {
+    track.awayNanos = track.awayNanos.or(() -> Optional.of(ticker.read()));
+  }
+
+  private void readMemberEntry(Incarnation id) {
+    if (!track(id).readRequested) {
+      versions.read(id);
+    }
+    track(id).readRequested = true;
+    loop.when(
+        store.read(MembershipZnodes.node(id)),
+        (entry, failure) -> {
+          if (failure == null) {
+            onMemberEntryRead(id, entry);
+          }
+        });
+  }
+
+  private void onMemberEntryRead(Incarnation id, Optional<StoreEntry> entry) {
+    PeerState track = track(id);
+    if (entry.isEmpty()) {
+      markSessionEnded(track);
+      return;
+    }
+    boolean first = track.record.isEmpty();
+    track.record = record(MembershipZnodes.node(id), entry.get());
+    Optional<String> poison = poison(MembershipZnodes.node(id), entry.get());
+    if (poison.isPresent() && track.poison.isEmpty()) {
+      track.poison = poison;
+      markUnableToRenew(track);
+      changed.run();
+    } else if (first && track.record.isPresent()) {
+      changed.run();
+    }
+  }
+
+  static Optional<MemberRecord> record(String path, StoreEntry entry) {
+    try {
+      return Optional.of(MemberRecord.decode(path, entry.data()));
+    } catch (UnreadableRecordException _) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the entry has been modified and cannot be decoded, its owner counts as ejected.
+   */
+  static Optional<String> poison(String path, StoreEntry entry) {
+    if (entry.version() == 0) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(
+          MemberRecord.decode(path, entry.data()).poison().orElse("its entry was changed"));
+    } catch (UnreadableRecordException e) {
+      return Optional.of(e.getMessage());
+    }
+  }
+
+  /** Returns whether the member can no longer renew its lease. */
+  boolean isUnableToRenew(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && (track.gone || track.poison.isPresent());
+  }
+
+  /**
+   * Returns how long ago this node noticed that the member can no longer renew its lease. Only
+   * observations during the current connection count.
+   */
+  Duration sinceUnableToRenew(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id))
+        .flatMap(track -> track.awayNanos)
+        .map(away -> Duration.ofNanos(ticker.read() - away))
+        .orElse(Duration.ZERO);
+  }
+
+  /**
+   * Returns whether the given member may have been lost in an outage that also affected other nodes. This method assumes an outage if any other node, including this one, has missed lease renewals since the member's last renewal. An outage is also assumed if this node has seen no renewal by the member since joining or reconnecting.
+   */
+  boolean isOutage(Incarnation id) {
+    PeerState dead = tracks.get(id);
+    if (dead == null || dead.renewals == 0) {
+      return true;
+    }
+    long now = ticker.read();
+    return tracks.values().stream()
+        .filter(other -> other != dead)
+        .filter(other -> other.awayNanos.filter(away -> away - dead.seenNanos < 0).isEmpty())
+        .anyMatch(other ->
+            now - other.seenNanos > other.maxSilenceNanos
+                || other.missedNanos.filter(missed -> missed - dead.seenNanos > 0).isPresent());
+  }
+
+  /** Returns the members that can still renew their leases, as far as this node knows. */
+  Set<Incarnation> living() {
+    return tracks.keySet().stream()
+        .filter(id -> !isUnableToRenew(id))
+        .collect(Collectors.toUnmodifiableSet());
+  }
+
+  /** Returns whether the member's session has ended. */
+  boolean hasSessionEnded(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && track.gone;
+  }
+
+  Optional<String> poison(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.poison);
+  }
+
+  /**
+   * Returns the record that the member published about itself, or empty if the record has not been
+   * read yet.
+   */
+  Optional<MemberRecord> record(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.record);
+  }
+
+  /**
+   * Returns whether this node has seen the member renew its lease during the current connection.
+   */
+  boolean hasRenewed(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && track.renewals > 0;
+  }
+
+  /**
+   * Returns a lower bound for the time since the member last renewed its lease. Unlike {@link
+   * #sinceRenewal}, the result can include time before this node reconnected.
+   */
+  Duration leaseAge(Incarnation id) {
+    return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));
+  }
+
+  /**
+   * Returns the time since this node last saw the member renew its lease. If this node may have missed a renewal, it assumes that the renewal happened as late as possible.
+   */
+  Duration sinceRenewal(Incarnation id) {
+    return sinceRenewal(id, ticker.read());
+  }
+
+  /**
+   * Returns the value that {@link #sinceRenewal(Incarnation)} had at an earlier time. The result is
+   * negative if the member has renewed its lease after the given time.
+   */
+  Duration sinceRenewal(Incarnation id, long nanos) {
+    PeerState track = tracks.get(id);
+    return track == null ? Duration.ZERO : Duration.ofNanos(nanos - track.seenNanos);
+  }
+}

@@ -1,0 +1,77 @@
+package io.mirrorctl.node.cluster;
+
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A watchdog that terminates a node if the node takes too long to leave the cluster. The other
+ * nodes treat a terminated node as dead, wait for its lease to expire, and take over its unfinished
+ * work.
+ */
+final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
+  private static final System.Logger LOG = System.getLogger(ClusterLeaveTimeoutWatchdog.class.getName());
+
+  /** The time that a node may take to leave if ZooKeeper is responding. */
+  private static final Duration TIMEOUT = Duration.ofSeconds(60);
+
+  /** The time that a node may take to leave if ZooKeeper is not responding. */
+  private static final Duration UNREACHABLE_TIMEOUT = Duration.ofSeconds(10);
+
+  private final ClusterNode node;
+  private final String name;
+  private final Env env;
+  private final long since;
+  private final ScheduledFuture<?> polling;
+  private long answered;
+  private boolean ended;
+
+  private ClusterLeaveTimeoutWatchdog(ClusterNode node, String name, Env env) {
+    this.node = node;
+    this.name = name;
+    this.env = env;
+    this.since = env.millis();
+    this.answered = since;
+    this.polling = env.timer().scheduleAtFixedRate(this::poll, 1, 1, TimeUnit.SECONDS);
+  }
+
+  static ClusterLeaveTimeoutWatchdog start(ClusterNode node, String name, Env env) {
+    return new ClusterLeaveTimeoutWatchdog(node, name, env);
+  }
+
+  private void poll() {
+    BackgroundTasks.onSuccess(
+        node.membership().diagnostics(), diagnostics -> recordResponse(diagnostics.suspended()));
+    end();
+  }
+
+  private synchronized void recordResponse(boolean suspended) {
+    if (!suspended) {
+      answered = env.millis();
+    }
+  }
+
+  private synchronized void end() {
+    long now = env.millis();
+    boolean away = now - answered >= UNREACHABLE_TIMEOUT.toMillis();
+    if (ended || (!away && now - since < TIMEOUT.toMillis())) {
+      return;
+    }
+    ended = true;
+    LOG.log(
+        Level.WARNING,
+        "node {0} is exiting without leaving its cluster cleanly, because {1}. The" + " other nodes will take over when its lease expires",
+        name,
+        away ? "ZooKeeper does not answer" : "that took too long");
+    env.io().execute(node::close);
+  }
+
+  @Override
+  public void close() {
+    polling.cancel(false);
+  }
+}

@@ -1,0 +1,109 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.internal.integrity.OverwrittenCopyArchiver;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.node.daemon.NodeConfig;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.FileTime;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/**
+ * An archive of the data that is overwritten during the recovery of an array. Data is archived if the recovery overwrites it without proof that it is wrong. Each file is named {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain client data, so only the user that runs the node can access the directory.
+ *
+ * <p>When the archive is full, it deletes the oldest files that were saved before the array was last assembled. The archive saves only a limited amount of data each time the array is assembled. Without a limit, archiving would slow down the resync after a power failure under heavy load.
+ *
+ * <p>Threading: one thread at a time.
+ */
+public final class OverwrittenCopyFileStore implements OverwrittenCopyArchiver.Archive {
+  static final long MAX_BYTES = 64 << 20;
+  static final int MAX_FILES = 1024;
+
+  private final Path directory;
+  private final Set<Path> savedSinceAssembly = new HashSet<>();
+
+  OverwrittenCopyFileStore(Path directory) {
+    this.directory = directory;
+  }
+
+  /** Returns an array's directory, or empty if the node has no state directory. */
+  public static Optional<Path> directory(NodeConfig config, RunningArray array) {
+    return config
+        .scan()
+        .last()
+        .map(file -> file.resolveSibling("discarded").resolve(array.uuid().toString()));
+  }
+
+  /**
+   * Starts saving to files any data that the array discards when its members differ.
+   */
+  public static void attach(NodeConfig config, RunningArray array) {
+    directory(config, array)
+        .map(OverwrittenCopyFileStore::new)
+        .ifPresent(array.mirror().damage().discarded()::archiveTo);
+  }
+
+  /** Deletes a directory of saved copies, if it exists. */
+  public static void delete(Path directory) throws IOException {
+    if (Files.isDirectory(directory)) {
+      for (Path file : files(directory)) {
+        Files.deleteIfExists(file);
+      }
+      Files.deleteIfExists(directory);
+    }
+  }
+
+  @Override
+  public void store(OverwrittenCopyArchiver.Copy copy) throws IOException {
+    Files.createDirectories(
+        directory,
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    byte[] data = new byte[copy.data().remaining()];
+    copy.data().get(data);
+    if (makeRoom(data.length)) {
+      Path file =
+          directory.resolve(
+              copy.range().start() + "-" + (copy.range().end() - 1) + "." + copy.member());
+      SizeLimitedFileIo.replace(file, data);
+      savedSinceAssembly.add(file);
+    }
+  }
+
+  private boolean makeRoom(long needed) throws IOException {
+    Map<Path, FileTime> older = new HashMap<>();
+    Set<Path> files = files(directory);
+    savedSinceAssembly.retainAll(files);
+    long bytes = needed;
+    for (Path file : files) {
+      bytes += Files.size(file);
+      if (!savedSinceAssembly.contains(file)) {
+        older.put(file, Files.getLastModifiedTime(file));
+      }
+    }
+    for (int count = files.size(); bytes > MAX_BYTES || count >= MAX_FILES; count--) {
+      if (older.isEmpty()) {
+        return false;
+      }
+      Path oldest = Collections.min(older.keySet(), Comparator.comparing(older::get));
+      older.remove(oldest);
+      bytes -= Files.size(oldest);
+      Files.delete(oldest);
+    }
+    return true;
+  }
+
+  private static Set<Path> files(Path directory) throws IOException {
+    try (Stream<Path> files = Files.list(directory)) {
+      return Set.copyOf(files.toList());
+    }
+  }
+}

@@ -1,0 +1,203 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+
+/**
+ * Finds the problems of the cluster: this node's membership, ZooKeeper and the other nodes.
+ *
+ * @param self the name of this node
+ * @param away the nodes that are not members now
+ * @param hasSharedArrays whether any data on this node depends on the cluster
+ */
+record ClusterHealthCheck(
+    String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
+  /**
+   * Returns the new snapshot. While a regroup (a membership change) pauses I/O, the result also includes the previous snapshot's dead nodes. A dead node leaves the view when the regroup starts, but is not recorded as lost until the regroup ends.
+   */
+  static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
+    if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
+      return now;
+    }
+    Stream<ClusterSnapshot.Peer> departing =
+        before.stream()
+            .flatMap(look -> look.peers().stream())
+            .filter(peer ->
+                peer.isSilent()
+                    && now.peers().stream().noneMatch(other -> other.number() == peer.number()))
+            .map(peer ->
+                new ClusterSnapshot.Peer(
+                    peer.name(),
+                    peer.number(),
+                    peer.incarnation(),
+                    peer.silentMillis(),
+                    true,
+                    Optional.of("the regroup is in progress"),
+                    false));
+    return new ClusterSnapshot(
+        now.cluster(),
+        now.zookeeper(),
+        now.out(),
+        now.hold(),
+        now.lease(),
+        Stream.concat(now.peers().stream(), departing).toList(),
+        now.view());
+  }
+
+  void find(long wallMillis, Consumer<HealthFinding> out) {
+    cluster.out().map(this::halted).ifPresent(out);
+    cluster.lease().filter(_ -> !isConnected()).map(this::disconnected).ifPresent(out);
+    unresponsivePeers().map(this::takeover).forEach(out);
+    cluster
+        .hold()
+        .filter(hold ->
+            hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayHealthChecker.STALL_MILLIS)
+        .map(hold ->
+            new HealthFinding(
+                    ProblemCode.IO_STALLED,
+                    "",
+                    self,
+                    "Node %s has paused I/O to shared arrays until the nodes agree on a membership change"
+                        .formatted(self))
+                .severity(impact())
+                .age(hold.millis()))
+        .ifPresent(out);
+    for (OfflineNode node : away) {
+      if (node.lost()
+          && !node.name().equals(self)
+          && cluster.peers().stream().noneMatch(peer -> peer.number() == node.number())) {
+        out.accept(
+            new HealthFinding(
+                    ProblemCode.NODE_DOWN,
+                    "",
+                    node.name(),
+                    "Node %s is down".formatted(node.name()))
+                .age(node.sinceMillis() > 0 ? wallMillis - node.sinceMillis() : 0)
+                .advice("Start the node. If it will not return, run:")
+                .command("mirrorctl eject %s", node.name()));
+      }
+    }
+  }
+
+  /** Returns whether this node's knowledge of the cluster is current. */
+  boolean isConnected() {
+    return cluster
+        .lease()
+        .filter(lease -> !lease.zookeeperSilent() && lease.leftMillis() > 0)
+        .isPresent();
+  }
+
+  /** Returns why the cluster may be delaying I/O to shared arrays. */
+  Optional<String> delay() {
+    if (!isConnected()) {
+      return Optional.of("ZooKeeper has not renewed the lease of node " + self);
+    }
+    return unresponsivePeers()
+        .findFirst()
+        .map(peer -> "node %s does not respond".formatted(peer.name()))
+        .or(() -> cluster.hold().map(_ -> "the nodes are agreeing on a membership change"));
+  }
+
+  /** Returns a sentence for each node whose problems are unknown or outdated. */
+  List<String> staleness(Set<Long> reporting) {
+    if (!isConnected()) {
+      return List.of(
+          "Node %s has no contact with its cluster, so the information about other nodes may be outdated."
+              .formatted(self));
+    }
+    return Stream.concat(
+            unresponsivePeers()
+                .map(
+                    peer -> "The information from node %s may be outdated.".formatted(peer.name())),
+            cluster.peers().stream()
+                .filter(peer -> !peer.isSilent() && !reporting.contains(peer.incarnation()))
+                .map(peer ->
+                    "Node %s does not report its problems. It is starting or runs an earlier release."
+                        .formatted(peer.name())))
+        .toList();
+  }
+
+  /**
+   * Returns the peers that are being taken over or have been silent for too long. Silent peers are ignored while this node's own lease renewals are overdue. A node that cannot renew its lease cannot see the renewals of its peers either.
+   */
+  private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
+    boolean informed =
+        isConnected()
+            && cluster
+                .lease()
+                .filter(lease -> lease.leftMillis() > lease.sinceRenewalMillis())
+                .isPresent();
+    return cluster.peers().stream()
+        .filter(peer ->
+            peer.waiting().isPresent()
+                || (informed
+                    && peer.isSilent()
+                    && peer.silentMillis() >= ArrayHealthChecker.STALL_MILLIS));
+  }
+
+  private Severity impact() {
+    return hasSharedArrays ? Severity.CRITICAL : Severity.WARNING;
+  }
+
+  private HealthFinding halted(ClusterSnapshot.Out out) {
+    HealthFinding finding =
+        new HealthFinding(
+                ProblemCode.NODE_HALTED,
+                "",
+                self,
+                "Node %s is out of cluster %s and cannot serve shared arrays: %s"
+                    .formatted(self, cluster.cluster(), out.reason()))
+            .age(out.millis());
+    return out.returns()
+        ? finding
+            .severity(impact())
+            .advice(
+                "Make sure that it can reach its disks and ZooKeeper at %s. It then rejoins automatically."
+                    .formatted(cluster.zookeeper()))
+        : finding.severity(Severity.INFO).advice("Restart the node to rejoin the cluster.");
+  }
+
+  private HealthFinding disconnected(ClusterSnapshot.LeaseStatus lease) {
+    String fault =
+        "ZooKeeper at %s does not respond to node %s".formatted(cluster.zookeeper(), self);
+    return lease.leftMillis() > 0
+        ? new HealthFinding(
+            ProblemCode.ZOOKEEPER_UNREACHABLE,
+            "",
+            self,
+            fault + ". Shared arrays keep running until its lease expires")
+        : new HealthFinding(
+                ProblemCode.LEASE_EXPIRED, "", self, fault + ", so I/O to shared arrays is paused")
+            .severity(impact());
+  }
+
+  private HealthFinding takeover(ClusterSnapshot.Peer peer) {
+    String name = peer.name();
+    HealthFinding finding =
+        peer.needsFencing()
+            ? new HealthFinding(
+                    ProblemCode.TAKEOVER_BLOCKED,
+                    "",
+                    name,
+                    "The takeover from node %s is waiting for fencing: %s"
+                        .formatted(name, peer.waiting().orElse("")))
+                .advice(
+                    "Fix the fencing, or power %s off. The node corrupts data if it can still write. Only when it is off, run:"
+                        .formatted(name))
+                .command("mirrorctl eject %s --fenced", name)
+            : new HealthFinding(
+                ProblemCode.TAKEOVER_PENDING,
+                "",
+                name,
+                "Node %s does not respond, and its clients wait for the takeover".formatted(name));
+    return finding.severity(impact()).age(peer.silentMillis());
+  }
+}

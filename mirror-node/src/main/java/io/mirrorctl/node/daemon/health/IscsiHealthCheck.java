@@ -1,0 +1,114 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.IscsiHeadsStatus;
+import io.mirrorctl.node.targets.TargetRegistry;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.Function;
+
+/**
+ * A snapshot of the iSCSI targets and their paths, from which {@link #find} derives their problems.
+ *
+ * @param link this node's interlink, if it has one
+ */
+record IscsiHealthCheck(
+    List<TargetStatus> targets,
+    List<TargetRegistry.HeadPath> paths,
+    List<String> withoutAddress,
+    Optional<IscsiHeadsStatus.Link> link) {
+  static final IscsiHealthCheck NONE = new IscsiHealthCheck(List.of(), List.of(), List.of(), Optional.empty());
+
+  static IscsiHealthCheck of(IscsiFrontEnd iscsi) throws IOException {
+    List<TargetStatus> targets = iscsi.list();
+    if (targets.isEmpty()) {
+      return NONE;
+    }
+    TargetRegistry known = iscsi.targets().known();
+    return new IscsiHealthCheck(targets, known.paths(), known.headsWithoutAddress(), known.link());
+  }
+
+  void find(String self, List<OfflineNode> away, Consumer<HealthFinding> out) {
+    for (TargetStatus target : targets) {
+      if (target.heads().contains(self)) {
+        target.luns().stream()
+            .filter(lun -> !lun.state().equals("ready"))
+            .map(lun -> unavailable(target, lun))
+            .forEach(out);
+      } else if (target.heads().isEmpty()
+          && !target.luns().isEmpty()
+          && !target.mode().equals("single")) {
+        out.accept(
+            new HealthFinding(
+                ProblemCode.TARGET_UNSERVED,
+                "",
+                target.iqn(),
+                "No node serves the iSCSI target " + target.iqn()));
+      }
+    }
+    for (TargetRegistry.HeadPath path : paths) {
+      if (!path.up()) {
+        out.accept(
+            new HealthFinding(
+                    ProblemCode.ISCSI_PATH_DOWN,
+                    "",
+                    path.node(),
+                    "The iSCSI path through node %s is down".formatted(path.node()))
+                .planned(
+                    away.stream().noneMatch(node -> node.lost() && node.name().equals(path.node())))
+                .advice(
+                    "Start the node. If it will not return, run this on a node that serves iSCSI:")
+                .command("mirrorctl ha forget %s", path.node()));
+      }
+    }
+    withoutAddress.forEach(node ->
+        out.accept(
+            new HealthFinding(
+                ProblemCode.ISCSI_PATH_HIDDEN,
+                "",
+                node,
+                "Node %s listens on all addresses, so initiators may discover only one path"
+                    .formatted(node))));
+    link.filter(now -> now.state().equals("down"))
+        .ifPresent(down ->
+            down.node()
+                .ifPresent(node ->
+                    out.accept(
+                        new HealthFinding(
+                            ProblemCode.INTERLINK_DOWN,
+                            "",
+                            node,
+                            "The interlink to node %s is down%s"
+                                .formatted(node, down.reason().map(": "::concat).orElse(""))))));
+  }
+
+  private static HealthFinding unavailable(TargetStatus target, TargetStatus.Lun lun) {
+    Function<String, HealthFinding> because =
+        reason ->
+            new HealthFinding(
+                ProblemCode.LUN_UNAVAILABLE,
+                lun.array(),
+                target.iqn(),
+                "LUN %d of %s is not served, because %s"
+                    .formatted(lun.lun(), target.iqn(), reason));
+    return switch (lun.state()) {
+      case "lost" ->
+          because
+              .apply("ZooKeeper has lost its reservations")
+              .advice("Stop the initiators that rely on reservations, and then run:")
+              .command("mirrorctl ha renew %s", lun.array());
+      case "foreign" ->
+          because
+              .apply("its disks are labelled as the LUN of another node")
+              .advice(
+                  "Unmap the LUN. Map it again with --moved if the disks were moved here, or with --copy if they are a copy.");
+      default -> because.apply("its array is not running").severity(Severity.WARNING);
+    };
+  }
+}

@@ -1,0 +1,173 @@
+package io.mirrorctl.node.daemon.health;
+
+import com.google.common.base.Ascii;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * A health check that compares an array's in-sync copies with the configured number, and explains
+ * why any are missing.
+ */
+final class RedundancyHealthCheck {
+  private RedundancyHealthCheck() {}
+
+  static void find(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
+    String name = array.name();
+    if (inState(status, "in-sync").isEmpty()) {
+      out.accept(
+          new HealthFinding(
+              ProblemCode.ARRAY_FAILED, name, name, name + " has failed: no member is in sync"));
+      return;
+    }
+    if (status.degraded()) {
+      out.accept(degraded(array, status));
+      return;
+    }
+    for (ArrayStatus.MemberStatus member : inState(status, "faulty")) {
+      out.accept(
+          new HealthFinding(
+                  ProblemCode.DISK_FAILED,
+                  name,
+                  member.disk(),
+                  "%s has all its copies and no longer uses disk %s (%s)"
+                      .formatted(name, member.disk(), cause(member)))
+              .severity(
+                  ((MemberState.Faulty) member.state()).isPlanned()
+                      ? Severity.INFO
+                      : Severity.WARNING)
+              .advice("To remove the disk from the array, run:")
+              .command("mirrorctl remove %s %s", name, member.disk()));
+    }
+    if (!inState(status, "replacing").isEmpty()) {
+      out.accept(
+          new HealthFinding(
+              ProblemCode.SYNC_RUNNING,
+              name,
+              name,
+              "A disk of %s is being replaced".formatted(name)));
+    } else if (status.neededChunks() > 0 && !status.readOnly()) {
+      out.accept(
+          new HealthFinding(
+              ProblemCode.SYNC_RUNNING,
+              name,
+              name,
+              "The disks of %s are being resynced".formatted(name)));
+    }
+  }
+
+  private static HealthFinding degraded(RunningArray array, ArrayStatus status) {
+    String name = array.name();
+    int copies = inState(status, "in-sync").size();
+    List<ArrayStatus.MemberStatus> rebuilding = inState(status, "recovering");
+    List<ArrayStatus.MemberStatus> failed =
+        inState(status, "faulty").stream()
+            .filter(member -> !member.state().equals(MemberState.Faulty.REPLACED))
+            .toList();
+    int vacant = status.raidDisks() - copies - rebuilding.size();
+    List<String> reasons = new ArrayList<>();
+    failed.forEach(member ->
+        reasons.add("disk %s was marked faulty (%s)".formatted(member.disk(), cause(member))));
+    rebuilding.forEach(member -> reasons.add("disk %s is being rebuilt".formatted(member.disk())));
+    List<ReAddStatus> unused =
+        array.mirror().reAdd().status().stream()
+            .filter(disk -> disk.cause() != DiskFailureCause.REPLACED)
+            .toList();
+    List<ReAddStatus> missing =
+        unused.stream().filter(disk -> !array.has(disk.disk()) && isFault(disk.cause())).toList();
+    missing.forEach(disk ->
+        reasons.add("disk %s is missing (%s)".formatted(disk.disk(), disk.cause().description())));
+    boolean explained = vacant <= failed.size() + missing.size();
+    if (!explained) {
+      reasons.add("a disk is missing");
+    }
+    HealthFinding finding =
+        new HealthFinding(
+                ProblemCode.ARRAY_DEGRADED,
+                name,
+                name,
+                "%s has %d of %d copies: %s"
+                    .formatted(name, copies, status.raidDisks(), String.join("; ", reasons)))
+            .planned(
+                explained
+                    && missing.stream().allMatch(RedundancyHealthCheck::isPlanned)
+                    && failed.stream()
+                        .allMatch(member ->
+                            lookUp(member, unused)
+                                .map(RedundancyHealthCheck::isPlanned)
+                                .orElse(((MemberState.Faulty) member.state()).isPlanned())));
+    if (status.readOnly()) {
+      return finding.advice(
+          "A read-only array is not rebuilt. Assemble it for writing to restore its redundancy.");
+    }
+    if (vacant <= 0) {
+      return finding.advice("Keep the other disks running until the rebuild has finished.");
+    }
+    Optional<ReAddStatus> next =
+        failed.isEmpty()
+            ? missing.stream().filter(disk -> disk.cause().isTransient()).findFirst()
+            : lookUp(failed.getFirst(), unused);
+    if (next.isPresent()) {
+      return advise(finding, name, next.get());
+    }
+    return failed.isEmpty()
+        ? finding
+            .advice("Reconnect and re-add the missing disk, or add an empty one:")
+            .command("mirrorctl add %s NEW", name)
+        : finding
+            .advice("If the disk is defective, add a new one. If it works, run:")
+            .command("mirrorctl re-add %s %s", name, failed.getFirst().disk());
+  }
+
+  private static HealthFinding advise(HealthFinding finding, String name, ReAddStatus disk) {
+    String reason = Ascii.toUpperCase(disk.reason().substring(0, 1)) + disk.reason().substring(1);
+    // The reason can end with a command, whose arguments are already quoted.
+    int command = reason.indexOf(" run mirrorctl ");
+    if (command >= 0 && reason.endsWith(" " + ShellQuoter.of(disk.disk()))) {
+      return finding
+          .advice(reason.substring(0, command) + " run:")
+          .command(reason.substring(command + " run ".length()).replace("%", "%%"));
+    }
+    return disk.state() == ReAddStatus.State.WAITING
+        ? finding
+            .advice(reason + ". If it will not return, add an empty disk:")
+            .command("mirrorctl add %s NEW", name)
+        : finding.advice(reason + ".");
+  }
+
+  /**
+   * Returns whether the cause is a fault that can explain why a copy is missing. A disk that an operator excluded does not count as a fault, because it may have been removed long ago.
+   */
+  private static boolean isFault(DiskFailureCause cause) {
+    return cause.isTransient()
+        || cause == DiskFailureCause.FLAPPING
+        || cause == DiskFailureCause.SOURCE_ERRORS
+        || cause == DiskFailureCause.DISK_ERROR;
+  }
+
+  private static boolean isPlanned(ReAddStatus disk) {
+    return disk.cause() == DiskFailureCause.SHUTDOWN && disk.state() != ReAddStatus.State.MANUAL;
+  }
+
+  private static Optional<ReAddStatus> lookUp(
+      ArrayStatus.MemberStatus member, List<ReAddStatus> unused) {
+    return unused.stream().filter(disk -> disk.disk().equals(member.disk())).findFirst();
+  }
+
+  private static String cause(ArrayStatus.MemberStatus member) {
+    return ((MemberState.Faulty) member.state()).cause().replace(member.disk() + ": ", "");
+  }
+
+  private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, String word) {
+    return status.members().stream().filter(member -> member.state().word().equals(word)).toList();
+  }
+}

@@ -1,0 +1,89 @@
+package io.mirrorctl.node.daemon.why;
+
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.daemon.ArrayLockReport;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
+import io.mirrorctl.node.daemon.meter.InFlightRequests;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * A snapshot of the node state from which wait chains are built. Times are in milliseconds.
+ *
+ * @param self the name of the node
+ * @param cluster the state of the cluster, or empty if the node is standalone or its membership
+ *     service does not respond
+ * @param silence the reason why the membership service does not respond
+ * @param arrays the running arrays
+ * @param away the shared arrays that are temporarily not running
+ * @param commands the commands that are being executed, in order of arrival
+ */
+record BlockedIoStateSnapshot(
+    String self,
+    Optional<ClusterSnapshot> cluster,
+    Optional<String> silence,
+    List<ArraySnapshot> arrays,
+    List<NotRunningArray> away,
+    List<Command> commands) {
+
+  /**
+   * The state of one array.
+   *
+   * @param clients the client requests in flight
+   * @param inside the conditions within the array that block requests
+   * @param disks the disks that have requests in flight
+   * @param workingCopies the in-sync disks that respond
+   * @param working the running sync action: resync, recovery, check, repair or checksums
+   * @param paused whether copying is paused while data remains to be copied
+   * @param searched the disks that other nodes are adding
+   * @param shared the cluster state of the array, if the array is shared
+   */
+  record ArraySnapshot(
+      String name,
+      Optional<InFlightRequests.Oldest> clients,
+      List<ArrayWait> inside,
+      List<Disk> disks,
+      List<String> workingCopies,
+      Optional<String> working,
+      boolean paused,
+      List<PeerAddedDiskLocator.PendingDisk> searched,
+      Optional<Shared> shared) {}
+
+  /** A member that has requests in flight. */
+  record Disk(String name, InFlightRequests.Oldest requests) {}
+
+  /**
+   * The cluster state of a shared array.
+   *
+   * @param slot this node's slot
+   * @param nodes the name of the node that holds, or held, each slot
+   * @param locks the array's locks, or empty if ZooKeeper does not respond
+   * @param left the slots of departed nodes that have not been taken over yet
+   */
+  record Shared(
+      int slot,
+      Map<Integer, String> nodes,
+      Optional<ArrayLockReport> locks,
+      List<SlotAwaitingTakeover> left) {}
+
+  /**
+   * A slot that is waiting for a takeover.
+   *
+   * @param node the node that held the slot
+   * @param atLeastMillis the time since this node first saw the slot waiting
+   * @param trouble the reason why this node's last takeover attempt failed
+   */
+  record SlotAwaitingTakeover(
+      int slot, String node, long atLeastMillis, Optional<String> trouble) {}
+
+  /**
+   * An operator command that is being executed.
+   *
+   * @param disk a failed disk of an array that is being stopped, if the command is waiting for that
+   *     disk's outstanding requests
+   */
+  record Command(String text, Optional<String> array, Optional<String> disk, long millis) {}
+}

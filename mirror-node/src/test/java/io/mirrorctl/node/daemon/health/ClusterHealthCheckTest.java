@@ -1,0 +1,48 @@
+package io.mirrorctl.node.daemon.health;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.Test;
+
+class ClusterHealthCheckTest {
+  private static ClusterSnapshot look(
+      Optional<ClusterSnapshot.Hold> hold, ClusterSnapshot.Peer... peers) {
+    return new ClusterSnapshot(
+        "c",
+        "zk:2181",
+        Optional.empty(),
+        hold,
+        Optional.of(new ClusterSnapshot.LeaseStatus(6000, 500, false)),
+        List.of(peers),
+        Optional.empty());
+  }
+
+  private static List<String> find(ClusterSnapshot look) {
+    List<String> found = new ArrayList<>();
+    new ClusterHealthCheck("n1", look, List.of(new OfflineNode("stopped", 3, 1, false)), true)
+        .find(0, finding -> found.add(finding.key().code() + " " + finding.key().subject()));
+    return found;
+  }
+
+  @Test
+  void aDeadNodeIsNamedUntilTheRegroupHasEnded() {
+    ClusterSnapshot silent =
+        look(
+            Optional.empty(),
+            new ClusterSnapshot.Peer("n2", 2, 2, 9000, true, Optional.empty(), false));
+    assertThat(find(silent)).containsExactly("takeover-pending n2");
+    ClusterSnapshot regroup =
+        ClusterHealthCheck.withDepartingPeers(
+            look(Optional.of(new ClusterSnapshot.Hold(HoldCause.REGROUP, 6000))),
+            Optional.of(silent));
+    assertThat(find(regroup)).containsExactly("takeover-pending n2", "io-stalled n1");
+    assertThat(find(ClusterHealthCheck.withDepartingPeers(look(Optional.empty()), Optional.of(regroup))))
+        .isEmpty();
+  }
+}

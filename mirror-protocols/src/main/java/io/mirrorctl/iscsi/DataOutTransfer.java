@@ -1,0 +1,93 @@
+package io.mirrorctl.iscsi;
+
+import io.mirrorctl.net.ProtocolViolation;
+
+/**
+ * The state of the Data-Out sequences in which the data of a command arrives: an optional
+ * unsolicited sequence, followed by one sequence for each R2T.
+ *
+ * <p>Threading: used by the reader thread, except for {@link #solicit}.
+ */
+final class DataOutTransfer {
+  private int tag = Pdu.NO_TAG;
+  private int asked;
+  private int number;
+  private long at;
+  private boolean broken;
+
+  /** The offset at which the current sequence must end at the latest. */
+  private long end;
+
+  /**
+   * Whether the last PDU of the current sequence has arrived. This field is written after the other fields and read before them. The order of field accesses ensures that a PDU that arrives too early is not mistaken for part of the next sequence.
+   */
+  private volatile boolean over;
+
+  /**
+   * Returns the state for a command that starts with an unsolicited sequence.
+   *
+   * @param at the offset of the first byte after the immediate data
+   * @param end the limit for unsolicited data
+   */
+  static DataOutTransfer unsolicited(int at, int end) {
+    var data = new DataOutTransfer();
+    data.at = at;
+    data.end = end;
+    return data;
+  }
+
+  /**
+   * Returns the Data-Out state for a command that has no unsolicited data.
+   */
+  static DataOutTransfer solicitedOnly() {
+    return new DataOutTransfer();
+  }
+
+  /** Starts a solicited sequence, and returns its number, which is also its tag. */
+  int solicit(long from, int length) {
+    tag = asked++;
+    number = 0;
+    at = from;
+    end = from + length;
+    over = false;
+    return tag;
+  }
+
+  /**
+   * Validates a PDU of the current sequence.
+   *
+   * @return whether the PDU's data may be used; if earlier data is missing, the result is false for
+   *     this PDU and all later PDUs
+   */
+  boolean check(PduReader pdu) throws ProtocolViolation {
+    if (over || (at == end && tag != Pdu.NO_TAG)) {
+      throw new ProtocolViolation("received data that was not requested");
+    }
+    if (pdu.u32(Pdu.TRANSFER_TAG) != tag) {
+      throw new ProtocolViolation("received data with the tag of another sequence");
+    }
+    over = pdu.has(Pdu.FINAL);
+    broken |=
+        pdu.u32(Pdu.DATA_NUMBER) != number
+            || Integer.toUnsignedLong(pdu.u32(Pdu.DATA_OFFSET)) != at;
+    if (broken) {
+      return false;
+    }
+    number++;
+    at += pdu.length();
+    if (at > end || (pdu.has(Pdu.FINAL) && tag != Pdu.NO_TAG && at < end)) {
+      throw new ProtocolViolation("a data sequence does not have the requested length");
+    }
+    return true;
+  }
+
+  /** Returns whether the last PDU of the current sequence has arrived. */
+  boolean isOver() {
+    return over;
+  }
+
+  /** Returns the number of sequences that have been solicited. */
+  int asked() {
+    return asked;
+  }
+}

@@ -1,0 +1,109 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.common.io.ByteArrayDataOutput;
+import com.google.common.io.ByteStreams;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.nbd.NbdProtocolConstants;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.UUID;
+
+/** The replies to one option, collected so that they can be sent in a single write. */
+final class NbdOptionReplyWriter {
+  private final int option;
+  private final ByteArrayDataOutput out = ByteStreams.newDataOutput();
+
+  NbdOptionReplyWriter(int option) {
+    this.option = option;
+  }
+
+  /** Returns the encoded replies. */
+  ByteBuffer toBytes() {
+    return ByteBuffer.wrap(out.toByteArray());
+  }
+
+  NbdOptionReplyWriter ack() {
+    header(NbdProtocolConstants.REP_ACK, 0);
+    return this;
+  }
+
+  NbdOptionReplyWriter error(int type, String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    header(type, bytes.length);
+    out.write(bytes);
+    return this;
+  }
+
+  NbdOptionReplyWriter server(Export export) {
+    byte[] name = export.name().getBytes(StandardCharsets.UTF_8);
+    byte[] description = export.description().getBytes(StandardCharsets.UTF_8);
+    header(NbdProtocolConstants.REP_SERVER, Integer.BYTES + name.length + description.length);
+    out.writeInt(name.length);
+    out.write(name);
+    out.write(description);
+    return this;
+  }
+
+  NbdOptionReplyWriter context(int id, String name) {
+    byte[] bytes = name.getBytes(StandardCharsets.UTF_8);
+    header(NbdProtocolConstants.REP_META_CONTEXT, Integer.BYTES + bytes.length);
+    out.writeInt(id);
+    out.write(bytes);
+    return this;
+  }
+
+  NbdOptionReplyWriter exportInfo(long size, int flags) {
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + Long.BYTES + Short.BYTES);
+    out.writeShort(NbdProtocolConstants.INFO_EXPORT);
+    out.writeLong(size);
+    out.writeShort(flags);
+    return this;
+  }
+
+  NbdOptionReplyWriter blockSizes(BlockSizes sizes) {
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + 3 * Integer.BYTES);
+    out.writeShort(NbdProtocolConstants.INFO_BLOCK_SIZE);
+    out.writeInt(sizes.minimum());
+    out.writeInt(sizes.preferred());
+    out.writeInt(sizes.maximum());
+    return this;
+  }
+
+  NbdOptionReplyWriter storage(UUID id) {
+    header(NbdProtocolConstants.REP_STORAGE, 2 * Long.BYTES);
+    out.writeLong(id.getMostSignificantBits());
+    out.writeLong(id.getLeastSignificantBits());
+    return this;
+  }
+
+  void pathFault(String text) {
+    string(NbdProtocolConstants.REP_PATH_FAULT, text);
+  }
+
+  void hostReport(String text) {
+    string(NbdProtocolConstants.REP_HOST_REPORT, text);
+  }
+
+  private void string(int type, String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);
+    header(type, length);
+    out.write(bytes, 0, length);
+  }
+
+  /** Adds an information reply that contains the export's name or description. */
+  NbdOptionReplyWriter text(int info, String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    header(NbdProtocolConstants.REP_INFO, Short.BYTES + bytes.length);
+    out.writeShort(info);
+    out.write(bytes);
+    return this;
+  }
+
+  private void header(int type, int length) {
+    out.writeLong(NbdProtocolConstants.OPTION_REPLY_MAGIC);
+    out.writeInt(option);
+    out.writeInt(type);
+    out.writeInt(length);
+  }
+}

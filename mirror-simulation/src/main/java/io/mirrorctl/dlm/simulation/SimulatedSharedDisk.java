@@ -1,0 +1,308 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * A simulated disk that several nodes access. A submitted request takes effect on the disk's own
+ * schedule, regardless of what happens to the node that submitted it. However, requests from a node
+ * that is no longer in the cluster have no effect: the storage fences that node, as a disk server
+ * does.
+ */
+final class SimulatedSharedDisk {
+  private static final long MIN_LATENCY_NANOS = 50_000;
+
+  /**
+   * The frequency and size of latency outliers. On average, one delay in every {@code OUTLIER_FACTOR} is that many times longer than normal, so that requests overtake each other.
+   */
+  private static final int OUTLIER_FACTOR = 12;
+
+  /** The factor by which a response is slower when the disk reports a bad sector. */
+  private static final int BAD_SECTOR_FACTOR = 10;
+
+  /** The maximum delay in nanoseconds, regardless of any injected slowdown. */
+  private static final long MAX_DELAY_NANOS = 6_000_000_000L;
+
+  /**
+   * How long a node waits for an unresponsive disk after being asked to fail that disk. The node
+   * then abandons its requests to the disk.
+   */
+  private static final Duration ABANDON_TIMEOUT = Duration.ofMillis(500);
+
+  /** A request that has not received a response yet. */
+  private static final class PendingRequest {
+    private final long since;
+
+    PendingRequest(long since) {
+      this.since = since;
+    }
+  }
+
+  /**
+   * The operation that a request performs on the simulated disk.
+   */
+  interface Effect {
+    void run(SimDisk disk) throws IOException;
+  }
+
+  private final String name;
+  private final Simulation simulation;
+  private final Runnable onFailure;
+  private final Set<SimulatedDiskPath> paths = new LinkedHashSet<>();
+  private final List<SimulatedDiskServerSessions> sessions = new ArrayList<>();
+  private final List<Runnable> hanging = new ArrayList<>();
+  private final Set<PendingRequest> awaited = new LinkedHashSet<>();
+  private final long timeoutNanos;
+  private Consumer<SectorRange> listener = _ -> {};
+  private SimDisk storage;
+  private boolean hangs;
+  private long awakeSince = Long.MIN_VALUE;
+  private boolean failed;
+  private boolean everFailed;
+
+  /** The first sector of the region in which some writes are very slow. */
+  private long weakFrom = Long.MAX_VALUE;
+
+  private long maxLatencyNanos = MIN_LATENCY_NANOS;
+  private long slowness = 1;
+  private int powerCuts;
+
+  /**
+   * Creates a disk.
+   *
+   * @param timeout the time after which nodes fail an unresponsive disk
+   * @param onFailure called when a request fails
+   */
+  SimulatedSharedDisk(String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
+    long least = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
+    this.timeoutNanos = least - least / 100; // The 1% margin covers clock drift.
+    this.name = name;
+    this.simulation = simulation;
+    this.onFailure = onFailure;
+    this.storage = new SimDisk(name, bytes);
+  }
+
+  /** Sets the listener that is called after every write with the sectors that may have changed. */
+  void onChange(Consumer<SectorRange> next) {
+    listener = next;
+  }
+
+  String name() {
+    return name;
+  }
+
+  /** Returns the underlying storage, which bypasses all simulated latency. */
+  SimDisk storage() {
+    return storage;
+  }
+
+  /**
+   * Returns the sessions of every path that was ever opened, if the disk's server supports
+   * sessions.
+   */
+  List<SimulatedDiskServerSessions> sessions() {
+    return sessions;
+  }
+
+  void opened(SimulatedDiskPath path) {
+    paths.add(path);
+  }
+
+  /**
+   * Returns the paths through which the given node has opened this disk and declared which disk it
+   * expects.
+   */
+  List<SimulatedDiskPath> pathsOf(SimulatedDiskPath.NodeIncarnation life) {
+    return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();
+  }
+
+  void closed(SimulatedDiskPath path) {
+    paths.remove(path);
+  }
+
+  /**
+   * Submits a request.
+   *
+   * @param since the time at which the node began to wait for a response
+   * @param changes the sectors that the request may change
+   * @param isFenced evaluated just before the request takes effect
+   * @param way the path that delivers the request to the disk
+   * @param answer called on the disk's side with the failure, or with null on success
+   */
+  void submit(
+      long since,
+      SectorRange changes,
+      Effect effect,
+      BooleanSupplier isFenced,
+      Consumer<Runnable> way,
+      ResultCallback answer) {
+    int power = powerCuts;
+    var request = new PendingRequest(since);
+    awaited.add(request);
+    boolean stuck =
+        changes.start() >= weakFrom
+            && !changes.isEmpty()
+            && simulation.random().nextInt(OUTLIER_FACTOR) == 0;
+    after(
+        stuck ? simulation.between(1, MAX_DELAY_NANOS / maxLatencyNanos) : 1,
+        () ->
+            deliver(
+                way,
+                () -> {
+                  IOException failure = null;
+                  if (power != powerCuts) {
+                    failure = new DeviceException(IoFailure.GONE, name + " lost power");
+                  } else if (isFenced.getAsBoolean()) {
+                    failure =
+                        new DeviceException(
+                            IoFailure.CLOSED, name + " rejected a request from a fenced node");
+                  } else {
+                    try {
+                      effect.run(storage);
+                    } catch (IOException e) {
+                      failure = e;
+                      recordFailedRequest();
+                    }
+                    if (!changes.isEmpty()) {
+                      listener.accept(changes);
+                    }
+                  }
+                  IOException told = failure;
+                  after(
+                      isBadSector(told) ? BAD_SECTOR_FACTOR : 1,
+                      () -> {
+                        failed |= isLate(request);
+                        awaited.remove(request);
+                        answer.with(told);
+                      });
+                }));
+  }
+
+  /** A callback that receives the result of a request. */
+  interface ResultCallback {
+    void with(IOException failure);
+  }
+
+  private static boolean isBadSector(IOException failure) {
+    return failure != null && DeviceException.kindOf(failure) == IoFailure.MEDIUM;
+  }
+
+  private void after(long times, Runnable task) {
+    long odd = simulation.random().nextInt(OUTLIER_FACTOR) == 0 ? OUTLIER_FACTOR : 1;
+    long nanos = simulation.between(MIN_LATENCY_NANOS, maxLatencyNanos) * odd * slowness * times;
+    simulation.afterNanos(Math.min(nanos, MAX_DELAY_NANOS), task);
+  }
+
+  private void deliver(Consumer<Runnable> way, Runnable task) {
+    way.accept(() -> {
+      if (hangs) {
+        hanging.add(task);
+      } else {
+        task.run();
+      }
+    });
+  }
+
+  /** Records that a request to this disk has failed. */
+  void recordFailedRequest() {
+    failed = true;
+    everFailed = true;
+    onFailure.run();
+  }
+
+  private boolean isLate(PendingRequest request) {
+    return isLate(request.since);
+  }
+
+  /**
+   * Returns whether a node may have timed out and marked the disk as failed. The argument is the time at which the node started to wait for the disk.
+   */
+  boolean isLate(long since) {
+    return simulation.nanos() - since >= timeoutNanos;
+  }
+
+  /**
+   * Returns whether a request to this disk has failed or is overdue. In either case, a node may be
+   * about to record the disk's failure on the other members.
+   */
+  boolean hasFailed() {
+    return failed || awaited.stream().anyMatch(this::isLate);
+  }
+
+  /**
+   * Returns whether any request to this disk has ever failed. After a failure, bitmap bits may stay
+   * set, because a node stops clearing bits when it is unsure whether a flush succeeded.
+   */
+  boolean hasEverFailed() {
+    return everFailed;
+  }
+
+  /** Records that the disk is in sync again. */
+  void recovered() {
+    failed = false;
+  }
+
+  /** Makes the disk unresponsive until {@link #heal} is called. */
+  void hang() {
+    hangs = true;
+  }
+
+  boolean isHanging() {
+    return hangs;
+  }
+
+  /** Returns whether the disk was hung at any time during the last {@code nanos} nanoseconds. */
+  boolean hasHung(long nanos) {
+    return hangs || awakeSince > simulation.nanos() - nanos;
+  }
+
+  /** Sets the maximum latency, which applies once to the request and once to the response. */
+  void latency(int mostMicros) {
+    maxLatencyNanos = 1000L * mostMicros;
+  }
+
+  void slow(int times) {
+    slowness = times;
+  }
+
+  /** Makes some writes at or after the given sector very slow, until {@link #heal} is called. */
+  void weaken(long sector) {
+    weakFrom = sector;
+  }
+
+  void fail(SimFault fault) {
+    storage.inject(fault);
+  }
+
+  /** Clears all injected faults. */
+  void heal() {
+    if (hangs) {
+      awakeSince = simulation.nanos();
+    }
+    hangs = false;
+    slowness = 1;
+    weakFrom = Long.MAX_VALUE;
+    storage.heal();
+    List<Runnable> waiting = List.copyOf(hanging);
+    hanging.clear();
+    waiting.forEach(Runnable::run);
+  }
+
+  /** Simulates a power cut. Unflushed data may be lost, and requests in flight are always lost. */
+  void powerCut() {
+    powerCuts++;
+    storage.powerCut(simulation.random());
+    storage = storage.reopen();
+  }
+}
